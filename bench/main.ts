@@ -37,7 +37,8 @@ const usage = `make bench ROUNDS=5 SECONDS=10 ONLY=load,failover, or node bench/
   --program FILE  the bin/quorate that the peers and day sections measure, such as a package's (default: this checkout's)
   --victoria-traces FILE  a VictoriaTraces binary for the peers and day sections to compare with
   --queries TEXT    runs only the queries of the peers and day sections whose label contains the text
-  --messy           adds resent exports, late spans, log records and a wrong clock to the day section
+  --messy           adds resent exports, late spans, log records, a second tenant and a wrong clock to the day section
+  --copy-baseline   in the day section, queries a copy of the baseline's store instead of loading this checkout
   --pack-after off  the nodes' setting, unless a section has its own; if it is on, the backlog of one phase can slow a later one
   --kills 10        the number of leaders to kill
   --nodes 3         the number of nodes in the cluster
@@ -58,6 +59,7 @@ const { values } = parseArgs({
     'victoria-traces': { type: 'string' },
     queries: { type: 'string' },
     messy: { type: 'boolean', default: false },
+    'copy-baseline': { type: 'boolean', default: false },
     'pack-after': { type: 'string', default: 'off' },
     kills: { type: 'string', default: '10' },
     nodes: { type: 'string', default: '3' },
@@ -91,7 +93,9 @@ if (!parts.split(',').every((part) => knownParts.includes(part)))
   exitWithUsageError(`--parts must be a comma-separated list of ${knownParts.join(', ')}, not ${parts}.`);
 const packs = parsePacksFlags({ ...values, parts });
 const peers = parsePeersFlags({ ...values, parts });
-const day = { ...peers, isMessy: values.messy };
+const day = { ...peers, isMessy: values.messy, isBaselineCopied: values['copy-baseline'] };
+if (day.isBaselineCopied && day.programs.baseline === undefined)
+  exitWithUsageError('--copy-baseline requires --baseline.');
 if (day.isMessy && day.programs.VictoriaTraces !== undefined)
   exitWithUsageError(
     '--messy cannot be combined with --victoria-traces, because VictoriaTraces counts resent spans twice.',

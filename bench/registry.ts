@@ -2,7 +2,8 @@
  * The sections of `make bench`, in the order in which they run. A section's key is the key of its result in the JSON
  * file, and its `name` is the value of `--only`.
  */
-import { type DaySettings, listDayFailures, measureDay, renderDay } from './day/day.ts';
+import { listDayFailures, renderDay } from './day/day-report.ts';
+import { type DaySettings, measureDay } from './day/day.ts';
 import type { MachineInfo } from './harness/measure.ts';
 import type { RunOptions } from './harness/phases.ts';
 import type { SectionContext, SharedClusterContext } from './harness/section-context.ts';

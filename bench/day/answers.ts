@@ -1,11 +1,11 @@
 /** Sends a question of the day benchmark to a store, and checks the answer. */
-import type { AggregateResponse } from '../../src/common/aggregate-response.ts';
+import { type AggregateResponse, getStepStartMs } from '../../src/common/aggregate-response.ts';
 import { sendChecked, withClient } from '../harness/clients.ts';
 import { startCpuMeter } from '../harness/measure.ts';
 import { sumBy } from '../harness/statistics.ts';
 import type { Dialect } from '../peers/query-cases.ts';
-import type { Store } from '../peers/stores.ts';
-import { formatStepKey } from './payments.ts';
+import { type Store, tenantHeader } from '../peers/stores.ts';
+import { formatGroupKey, formatStepKey } from './payments.ts';
 import type { Question } from './questions.ts';
 
 export interface Sample {
@@ -32,18 +32,22 @@ const timeout = '4m';
 
 const protocols: Readonly<Record<Dialect, Protocol>> = {
   quorate: {
-    formatPath: ({ parameters, range }) =>
-      `/api/v1/aggregate?${new URLSearchParams(`${parameters}&from=${range.fromMs}&to=${range.toMs}&timeout=${timeout}`).toString()}`,
+    formatPath({ query, parameters, range }) {
+      const search = new URLSearchParams(`${parameters}&from=${range.fromMs}&to=${range.toMs}&timeout=${timeout}`);
+      if (query !== '') search.set('q', query);
+      return `/api/v1/aggregate?${search.toString()}`;
+    },
     parseAnswer(body, { isTopGroup }) {
-      const { isComplete, warnings, total, groups, fromMs, stepMs } = JSON.parse(body) as AggregateResponse;
+      const response = JSON.parse(body) as AggregateResponse;
+      const { isComplete, warnings, total, groups, stepMs } = response;
       if (!isComplete) throw new Error(`the answer is incomplete: ${warnings.join('; ')}`);
       return {
         total: Number((isTopGroup ? groups[0] : total)?.values[0]),
         groups: groups.flatMap(({ key, values, series }): Answer['groups'] => {
-          const group = key[0] ?? '';
+          const group = formatGroupKey(key);
           if (stepMs === null) return [[group, Number(values[0])]];
           return (series?.[0] ?? []).map((value, step) => [
-            formatStepKey(group, fromMs + step * stepMs),
+            formatStepKey(group, getStepStartMs(response, step)),
             Number(value),
           ]);
         }),
@@ -53,6 +57,7 @@ const protocols: Readonly<Record<Dialect, Protocol>> = {
   },
   victoriaTraces: {
     formatPath({ logsql, range }) {
+      if (logsql === undefined) throw new Error('the question has no LogsQL');
       const [start, end] = [new Date(range.fromMs).toISOString(), new Date(range.toMs).toISOString()];
       return `/select/logsql/query?${new URLSearchParams({ query: logsql, start, end, timeout }).toString()}`;
     },
@@ -80,8 +85,11 @@ const protocols: Readonly<Record<Dialect, Protocol>> = {
 export async function askQuestion(store: Store, question: Question): Promise<Sample> {
   const protocol = protocols[store.dialect];
   const path = protocol.formatPath(question);
+  const headers = question.tenants === undefined ? {} : { [tenantHeader]: question.tenants.join('|') };
   const [readUsedUs, startMs] = [startCpuMeter([store.pid]), performance.now()];
-  const [outcome] = await Promise.allSettled([withClient(store.url, (client) => sendChecked(client, { path }))]);
+  const [outcome] = await Promise.allSettled([
+    withClient(store.url, (client) => sendChecked(client, { path, headers })),
+  ]);
   const times = { wallMs: performance.now() - startMs, cpuMs: readUsedUs() / 1_000 };
   if (outcome.status === 'rejected') return { ...times, failure: String(outcome.reason) };
   try {

@@ -1,25 +1,24 @@
 /**
- * The `day` section: loads a day of traffic into each store, restarts the stores, and measures and checks their
- * answers to the same questions.
+ * The `day` section: loads a day of traffic into each store, and then measures and checks their answers to the same
+ * questions, with a restart before each round.
  */
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { formatCount } from '../../src/common/format.ts';
 import { hourMs } from '../../src/common/units.ts';
 import { exitWithUsageError, logProgress } from '../harness/command-line.ts';
-import { measureStoredBytes, readMemoryMiB, startCpuMeter } from '../harness/measure.ts';
-import { formatFigure, formatTable } from '../harness/table.ts';
-import { median } from '../harness/statistics.ts';
+import { measureStoredBytes, startCpuMeter, syncDisk } from '../harness/measure.ts';
 import { type PeersOptions, type PeersSettings, preparePackedStores, withRunning } from '../peers/peers.ts';
-import { orderForRound } from '../peers/rounds.ts';
-import { QuorateStore, type Store, type StoreName, waitUntilIdle } from '../peers/stores.ts';
-import { askQuestion, type Sample } from './answers.ts';
+import { type Store, type StoreName, waitUntilIdle } from '../peers/stores.ts';
 import { type Background, createBackground } from './background.ts';
-import { createQuestionCases, type QuestionCase } from './questions.ts';
+import { planRound, type QuestionRole } from './cases.ts';
+import { type DayRound, measureRound, waitUntilQuiet, withMemorySampling } from './day-rounds.ts';
 import { DayTraffic, type DayTruth } from './traffic.ts';
 
 export interface DaySettings extends Omit<PeersSettings, 'parts'> {
   readonly isMessy: boolean;
+  /** Whether this checkout gets a new copy of the baseline's store, instead of loading its own. */
+  readonly isBaselineCopied: boolean;
 }
 
 interface Load {
@@ -35,20 +34,22 @@ interface Manifest {
   readonly loads: Partial<Record<StoreName, Load>>;
 }
 
-interface StoreResult {
-  readonly name: StoreName;
-  readonly program: string | undefined;
-  /** If true, `load` was measured by an earlier run. */
-  readonly isReused: boolean;
-  readonly load: Load | undefined;
-  readonly diskBytesPerSpan: number;
-  readonly peakQueryMemoryMiB: number;
+/** Whether this run has loaded a store, an earlier run has, or it is a copy of the baseline's. */
+export type StoreOrigin = 'loaded' | 'reused' | 'copied';
+
+interface DayStore {
+  readonly store: Store;
+  readonly data: string;
+  readonly origin: StoreOrigin;
 }
 
-interface QuestionResult {
-  readonly label: string;
-  /** The first run, followed by the repeats. */
-  readonly samples: Partial<Record<StoreName, Sample[]>>;
+export interface StoreResult {
+  readonly name: StoreName;
+  readonly program: string | undefined;
+  readonly origin: StoreOrigin;
+  /** A copied store has none. */
+  readonly load: Load | undefined;
+  readonly diskBytesPerSpan: number;
 }
 
 export interface DayResult {
@@ -57,76 +58,103 @@ export interface DayResult {
   readonly spans: number;
   readonly bytesPerSpan: number;
   readonly stores: readonly StoreResult[];
-  readonly questions: readonly QuestionResult[];
+  readonly questions: readonly { readonly label: string; readonly role: QuestionRole }[];
+  readonly rounds: readonly DayRound[];
 }
 
 /** The value in the Helm chart. */
-const columnCache = '200MiB';
-const memorySampleIntervalMs = 100;
+export const dayColumnCache = '200MiB';
+
+/** Increase this after changing the traffic or `DayTruth`, so that older stores are not reused. */
+const trafficVersion = 2;
 
 export async function measureDay(settings: DaySettings, options: PeersOptions): Promise<DayResult> {
-  const { recording, programs, queryFilter, isMessy } = settings;
-  const { spans, rounds, temporaryDirectory, persistentDirectory = temporaryDirectory } = options;
+  const { recording, programs, queryFilter, isMessy, isBaselineCopied } = settings;
+  const { spans, temporaryDirectory, persistentDirectory = temporaryDirectory } = options;
   const dataset = recording === null ? 'generator' : basename(recording);
-  const directory = join(persistentDirectory, `quorate-day-${dataset}-${spans}${isMessy ? '-messy' : ''}`);
+  const directoryName = `quorate-day-v${trafficVersion}-${dataset}-${spans}${isMessy ? '-messy' : ''}`;
+  const directory = join(persistentDirectory, directoryName);
+  const environment = { QUORATE_COLUMN_CACHE: dayColumnCache, ...(isMessy && { QUORATE_TENANT_HEADER: 'true' }) };
+
+  const { Quorate: program, ...peerPrograms } = programs;
+  const storesToLoad = await preparePackedStores(isBaselineCopied ? peerPrograms : programs, directory, environment);
+  const { manifest, dayStores } = await loadMissingStores(storesToLoad, directory, settings, spans);
+  if (isBaselineCopied && program !== undefined)
+    for (const store of await preparePackedStores({ Quorate: program }, temporaryDirectory, environment)) {
+      logProgress("copying the baseline's store");
+      const data = join(temporaryDirectory, store.name);
+      cpSync(join(directory, 'baseline'), data, { recursive: true });
+      dayStores.unshift({ store, data, origin: 'copied' });
+    }
+
+  const { truth, otlpBytesPerSpan, loads } = manifest;
+  const plan = planRound(truth, isMessy, queryFilter);
+  if (plan.roles.size === 0) exitWithUsageError(`--queries: no question has "${queryFilter}" in its label.`);
+  const stores = dayStores.map(({ store }) => store);
+  // Another version may have written a store, and its reindexing must not count as the cost of a start or a question.
+  logProgress('waiting for background work to end');
+  await withRunning(stores, () => Promise.all(stores.map(waitUntilQuiet)));
+  await syncDisk();
+  const rounds: DayRound[] = [];
+  for (let round = 0; round < options.rounds; round += 1) {
+    logProgress(`round ${round + 1} of ${options.rounds}`);
+    rounds.push(await measureRound(stores, plan, round));
+  }
+
+  const storeResults = dayStores.map(({ store: { name }, data, origin }): StoreResult => {
+    const { total, ballast } = measureStoredBytes(data);
+    const load = origin === 'copied' ? undefined : loads[name];
+    return { name, program: programs[name], origin, load, diskBytesPerSpan: (total - ballast) / truth.spans };
+  });
+  return {
+    dataset,
+    isMessy,
+    spans: truth.spans,
+    bytesPerSpan: otlpBytesPerSpan,
+    stores: storeResults,
+    questions: Array.from(plan.roles, ([label, role]) => ({ label, role })),
+    rounds,
+  };
+}
+
+/** Loads the stores that an earlier run has not left in `directory`. */
+async function loadMissingStores(
+  stores: readonly Store[],
+  directory: string,
+  { recording, programs, isMessy }: DaySettings,
+  spans: number,
+): Promise<{ manifest: Manifest; dayStores: DayStore[] }> {
+  mkdirSync(directory, { recursive: true });
   const manifestPath = join(directory, 'manifest.json');
   let manifest = existsSync(manifestPath) ? (JSON.parse(readFileSync(manifestPath, 'utf8')) as Manifest) : null;
-  // Checkouts of Quorate may reuse each other's store.
-  const isLoaded = ([name, program]: [string, string]): boolean => {
-    const load = manifest?.loads[name as StoreName];
-    return load !== undefined && (name === 'Quorate' || load.program === program);
-  };
-  const missingNames = Object.entries(programs).flatMap((entry) => (isLoaded(entry) ? [] : [entry[0]]));
-  for (const name of missingNames) {
-    delete manifest?.loads[name as StoreName];
-    if (manifest !== null) writeFileSync(manifestPath, JSON.stringify(manifest));
-    rmSync(join(directory, name), { recursive: true, force: true });
-  }
-  mkdirSync(directory, { recursive: true });
-  const stores = await preparePackedStores(programs, directory, { QUORATE_COLUMN_CACHE: columnCache });
-
   let background: Background | undefined;
+  const dayStores: DayStore[] = [];
   for (const store of stores) {
-    if (!missingNames.includes(store.name)) {
-      logProgress(`reusing the store of ${store.name} in ${directory}`);
-      // Another version may have written the store, and its reindexing must not count as the cost of a question.
-      if (store instanceof QuorateStore) await withRunning([store], () => store.waitUntilSettled());
+    const { name } = store;
+    const data = join(directory, name);
+    const earlierLoad = manifest?.loads[name];
+    // Checkouts of Quorate may reuse each other's store.
+    if (earlierLoad !== undefined && (name === 'Quorate' || earlierLoad.program === programs[name])) {
+      logProgress(`reusing the store of ${name} in ${directory}`);
+      dayStores.push({ store, data, origin: 'reused' });
       continue;
     }
-    logProgress(`loading about ${formatCount(spans)} spans into ${store.name}`);
+    delete manifest?.loads[name];
+    if (manifest !== null) writeFileSync(manifestPath, JSON.stringify(manifest));
+    rmSync(data, { recursive: true, force: true });
+
+    logProgress(`loading about ${formatCount(spans)} spans into ${name}`);
     background ??= createBackground(recording, spans);
     const toMs: number = manifest?.truth.range.toMs ?? hourMs * Math.floor(Date.now() / hourMs);
     const traffic = new DayTraffic(background, { toMs, isMessy });
     const { cpuUs, peakMemoryMiB } = await loadStore(store, traffic);
     manifest ??= { truth: traffic.computeTruth(), otlpBytesPerSpan: background.bytesPerSpan, loads: {} };
-    manifest.loads[store.name] = {
-      program: programs[store.name],
-      cpuUsPerSpan: cpuUs / manifest.truth.spans,
-      peakMemoryMiB,
-    };
+    manifest.loads[name] = { program: programs[name], cpuUsPerSpan: cpuUs / manifest.truth.spans, peakMemoryMiB };
     writeFileSync(manifestPath, JSON.stringify(manifest));
+    dayStores.push({ store, data, origin: 'loaded' });
   }
   if (manifest === null) throw new Error('no store has been loaded');
-
-  const { truth, otlpBytesPerSpan, loads } = manifest;
-  const cases = createQuestionCases(truth, rounds).filter(({ label }) => label.includes(queryFilter));
-  if (cases.length === 0) exitWithUsageError(`--queries: no question has "${queryFilter}" in its label.`);
-  const { result: questions, peaksMiB } = await withRunning(stores, async () => {
-    await Promise.all(stores.map(waitUntilIdle));
-    return withMemorySampling(stores, () => askQuestions(stores, cases));
-  });
-  const storeResults = stores.map(({ name }): StoreResult => {
-    const { total, ballast } = measureStoredBytes(join(directory, name));
-    return {
-      name,
-      program: programs[name],
-      isReused: !missingNames.includes(name),
-      load: loads[name],
-      diskBytesPerSpan: (total - ballast) / truth.spans,
-      peakQueryMemoryMiB: peaksMiB.get(name) ?? Number.NaN,
-    };
-  });
-  return { dataset, isMessy, spans: truth.spans, bytesPerSpan: otlpBytesPerSpan, stores: storeResults, questions };
+  return { manifest, dayStores };
 }
 
 /** Runs the store alone. The CPU time includes the background work that the load causes. */
@@ -138,94 +166,6 @@ function loadStore(store: Store, traffic: DayTraffic): Promise<{ cpuUs: number; 
       await store.load(traffic.generateExports());
       return readUsedUs() + (await store.finishLoading());
     });
-    return { cpuUs, peakMemoryMiB: peaksMiB.get(store.name) ?? Number.NaN };
+    return { cpuUs, peakMemoryMiB: peaksMiB[store.name] ?? Number.NaN };
   });
-}
-
-/** Samples anonymous memory while `body` runs, because the kernel's own peak includes mapped files. */
-async function withMemorySampling<Result>(
-  stores: readonly Store[],
-  body: () => Promise<Result>,
-): Promise<{ result: Result; peaksMiB: ReadonlyMap<StoreName, number> }> {
-  const peaksMiB = new Map<StoreName, number>();
-  const sample = (): void => {
-    for (const store of stores)
-      try {
-        const memoryMiB = readMemoryMiB(store.pid);
-        if (memoryMiB > (peaksMiB.get(store.name) ?? 0)) peaksMiB.set(store.name, memoryMiB);
-      } catch {
-        // The store has no process while it restarts.
-      }
-  };
-  const timer = setInterval(sample, memorySampleIntervalMs);
-  const result = await body().finally(() => clearInterval(timer));
-  sample();
-  return { result, peaksMiB };
-}
-
-async function askQuestions(stores: readonly Store[], cases: readonly QuestionCase[]): Promise<QuestionResult[]> {
-  const results: QuestionResult[] = [];
-  for (const { label, runs } of cases) {
-    logProgress(label);
-    const samples: QuestionResult['samples'] = {};
-    for (const [round, question] of runs.entries())
-      for (const store of orderForRound(stores, round))
-        (samples[store.name] ??= []).push(await askQuestion(store, question));
-    results.push({ label, samples });
-  }
-  return results;
-}
-
-/** Describes the first wrong or incomplete answer of each store to each question. */
-export const listDayFailures = ({ questions }: DayResult): string[] =>
-  questions.flatMap(({ label, samples }) =>
-    Object.entries(samples).flatMap(([name, runs]) => {
-      const run = runs.findIndex(({ failure }) => failure !== null);
-      return run === -1 ? [] : [`FAILED: "${label}" on ${name}, run ${run + 1}: ${runs[run]?.failure}`];
-    }),
-  );
-
-export function renderDay(result: DayResult): string[] {
-  const { dataset, isMessy, spans, stores, questions } = result;
-  const failures = listDayFailures(result);
-  const formatRow = (label: string, pick: (store: StoreResult) => number | undefined): string[] => [
-    label,
-    ...stores.map((store) => formatFigure(pick(store) ?? Number.NaN)),
-  ];
-  return [
-    `A ${isMessy ? 'messy ' : ''}day of ${formatCount(spans)} spans (${dataset}) on one node, with a column cache of ${columnCache}.`,
-    ...stores.map(
-      ({ name, program, isReused }) => `${name}: ${program}${isReused ? ' (loaded by an earlier run)' : ''}`,
-    ),
-    '',
-    'The first run / the median of the repeats. Each repeat of the chart moves it by one step.',
-    ...renderQuestions(stores, questions),
-    '',
-    ...formatTable(
-      ['', ...stores.map(({ name }) => name)],
-      [
-        formatRow('CPU us per ingested span, including background work', ({ load }) => load?.cpuUsPerSpan),
-        formatRow('bytes per span on disk', ({ diskBytesPerSpan }) => diskBytesPerSpan),
-        formatRow('peak anonymous memory while loading, MiB', ({ load }) => load?.peakMemoryMiB),
-        formatRow('peak anonymous memory while answering, MiB', ({ peakQueryMemoryMiB }) => peakQueryMemoryMiB),
-      ],
-    ),
-    '',
-    ...(failures.length === 0 ? ['Every answer was complete and correct.'] : failures),
-  ];
-}
-
-function renderQuestions(stores: readonly StoreResult[], questions: readonly QuestionResult[]): string[] {
-  const formatSeconds = (ms: number): string => (ms / 1_000).toFixed(3);
-  const formatRuns = ([firstMs = Number.NaN, ...repeatsMs]: readonly number[]): string =>
-    `${formatSeconds(firstMs)} / ${formatSeconds(median(repeatsMs))}`;
-  const rows = questions.map(({ label, samples }) => [
-    label,
-    ...stores.flatMap(({ name }) => {
-      const runs = samples[name] ?? [];
-      const mark = runs.some(({ failure }) => failure !== null) ? 'FAILED ' : '';
-      return [mark + formatRuns(runs.map(({ wallMs }) => wallMs)), formatRuns(runs.map(({ cpuMs }) => cpuMs))];
-    }),
-  ]);
-  return formatTable(['', ...stores.flatMap(({ name }) => [`${name}, s`, 'CPU s'])], rows);
 }

@@ -21,6 +21,21 @@ export interface PaymentTotals {
   readonly sampleOrder: string;
 }
 
+/** What the variants of the questions need to know about a payment. */
+export interface PaymentFacts {
+  readonly billingStartUs: number;
+  readonly billingDurationMs: number;
+  readonly tillDurationMs: number;
+  readonly cents: number;
+  readonly currency: string;
+  readonly merchant: string;
+  readonly customer: string;
+  readonly channel: 'mobile' | 'web';
+  readonly isFailed: boolean;
+  /** Only the payment's log record has this value. Null if there is no record. */
+  readonly reviewOutcome: 'approved' | 'escalated' | null;
+}
+
 /** The fields are encoded spans, except for `logRecord`. */
 export interface Payment {
   readonly till: Buffer;
@@ -49,6 +64,9 @@ const maxPaymentMs = 3_000;
 const paymentsPerMissingLedger = 5_000;
 const paymentsPerLogRecord = 16;
 const errorStatusCode = 2;
+const maxApprovedCents = 50_000;
+
+export const formatGroupKey = (values: readonly (string | null)[]): string => values.join(', ');
 
 export const formatStepKey = (group: string, stepStartMs: number): string =>
   `${group} at ${new Date(stepStartMs).toISOString()}`;
@@ -57,8 +75,9 @@ export function addToTotal(totals: Totals, key: string, amount: number): void {
   totals[key] = (totals[key] ?? 0) + amount;
 }
 
+const roundToUs = (timeMs: number): number => Math.round(timeMs * 1_000);
 const encodeTime = (fieldNumber: number, timeMs: number): Buffer =>
-  fixed64Field(fieldNumber, BigInt(Math.round(timeMs * 1_000)) * nsPerUs);
+  fixed64Field(fieldNumber, BigInt(roundToUs(timeMs)) * nsPerUs);
 
 export function encodeSpan(span: SpanFields): Buffer {
   return messageField(2, [
@@ -75,7 +94,8 @@ export function encodeSpan(span: SpanFields): Buffer {
 }
 
 export class PaymentGenerator {
-  readonly #random = new SeededRandom(2);
+  readonly #random: SeededRandom;
+  readonly #facts: PaymentFacts[] = [];
   readonly #revenueByCustomer = new Map<string, number>();
   readonly #revenueByCurrency: Totals = {};
   readonly #revenueByMerchantAndHour: Totals = {};
@@ -84,6 +104,15 @@ export class PaymentGenerator {
   #countWithoutLedger = 0;
   #mobileRevenue = 0;
   #sampleOrder = '';
+
+  constructor(seed: number) {
+    this.#random = new SeededRandom(seed);
+  }
+
+  /** The payments that have been generated so far, in that order. */
+  get facts(): readonly PaymentFacts[] {
+    return this.#facts;
+  }
 
   /** Covers the payments that have been generated so far. */
   get totals(): PaymentTotals {
@@ -125,7 +154,23 @@ export class PaymentGenerator {
     // The second payment is the first without a ledger span, so that even a small day has one.
     const hasLedger = this.#count % paymentsPerMissingLedger !== 1;
     const hasLogRecord = this.#count % paymentsPerLogRecord === 0;
+    const billingStartMs = startMs + 2;
+    const tillDurationMs = durationMs + 9;
+    const channel = isMobile ? 'mobile' : 'web';
+    const reviewOutcome = cents > maxApprovedCents ? 'escalated' : 'approved';
 
+    this.#facts.push({
+      billingStartUs: roundToUs(billingStartMs),
+      billingDurationMs: durationMs,
+      tillDurationMs,
+      cents,
+      currency,
+      merchant,
+      customer,
+      channel,
+      isFailed,
+      reviewOutcome: hasLogRecord ? reviewOutcome : null,
+    });
     this.#count += 1;
     this.#sampleOrder ||= order;
     if (!hasLedger) this.#countWithoutLedger += 1;
@@ -141,19 +186,20 @@ export class PaymentGenerator {
         spanId: tillId,
         name: 'POST /pay',
         startMs,
-        durationMs: durationMs + 9,
-        attributes: { 'client.channel': isMobile ? 'mobile' : 'web' },
+        durationMs: tillDurationMs,
+        attributes: { 'client.channel': channel },
       }),
       billing: encodeSpan({
         traceId,
         spanId: billingId,
         parentId: tillId,
         name: 'charge',
-        startMs: startMs + 2,
+        startMs: billingStartMs,
         durationMs,
         isFailed,
         attributes: {
           'payment.cents': cents,
+          'payment.amount': (cents / 100).toFixed(2),
           'payment.currency': currency,
           'payment.merchant': merchant,
           'customer.id': customer,
@@ -175,6 +221,7 @@ export class PaymentGenerator {
         ? messageField(2, [
             encodeTime(1, startMs + 3),
             encodeAttribute(6, 'customer.id', customer),
+            encodeAttribute(6, 'review.outcome', reviewOutcome),
             bytesField(9, traceId),
             bytesField(10, billingId),
             bytesField(12, 'payment.reviewed'),

@@ -1,6 +1,7 @@
 /**
  * A day of traffic, and the true answers to the questions about it. Each export has background spans and payments.
- * The same options produce the same bytes. A messy day has the same answers as a clean one.
+ * The same options produce the same bytes. A messy day has the same answers as a clean one, unless a question
+ * reads its second tenant or the values that only its log records have.
  */
 import { dayMs } from '../../src/common/units.ts';
 import { messageField } from '../../test/support/protobuf-writer.ts';
@@ -18,6 +19,7 @@ import {
   type PaymentTotals,
   type Totals,
 } from './payments.ts';
+import { computeVariantTruth, type VariantTruth } from './variant-truth.ts';
 
 /** Must survive a round trip through JSON. Spans without a method have the empty key. */
 export interface DayTruth extends PaymentTotals {
@@ -28,15 +30,25 @@ export interface DayTruth extends PaymentTotals {
   /** The acceptable estimates. Omits the spans without a method. */
   readonly p99NsByMethod: Readonly<Record<string, readonly [min: number, max: number]>>;
   readonly urlsWithWord: number;
+  readonly variants: VariantTruth;
+  /** In cents. All other fields cover only the default tenant. */
+  readonly secondTenantRevenue: number;
 }
 
 export const urlWord = 'cart';
+export const secondTenant = 'outlet';
 
 /** Quorate estimates a percentile from a histogram, and VictoriaTraces from a random sample. */
 const p99Tolerance = { minRank: 0.98, maxRank: 0.999, factor: 1.1 };
 
 /** The irregularities of a messy day. Each is a number of exports. */
-const messiness = { resendInterval: 500, ledgerDelay: 40, wrongClockInterval: 8, logInterval: 16 };
+const messiness = {
+  resendInterval: 500,
+  ledgerDelay: 40,
+  wrongClockInterval: 8,
+  logInterval: 16,
+  secondTenantInterval: 8,
+};
 
 /** Encodes a ResourceSpans or a ResourceLogs message, which have the same layout. */
 const encodeResource = (service: string, items: readonly Buffer[]): Buffer =>
@@ -47,7 +59,8 @@ export class DayTraffic {
   readonly #background: Background;
   readonly #range: TimeRange;
   readonly #isMessy: boolean;
-  readonly #payments = new PaymentGenerator();
+  readonly #payments = new PaymentGenerator(2);
+  readonly #secondTenantPayments = new PaymentGenerator(4);
 
   /** `toMs` is the end of the day, and must be a whole hour. */
   constructor(background: Background, { toMs, isMessy }: { readonly toMs: number; readonly isMessy: boolean }) {
@@ -82,7 +95,9 @@ export class DayTraffic {
       logRecords.push(...payments.flatMap(({ logRecord }) => logRecord ?? []));
       if (index % messiness.logInterval === 0)
         yield { signal: 'logs', body: encodeResource('billing', logRecords.splice(0)) };
+      if (index % messiness.secondTenantInterval === 0) yield this.#generateSecondTenantExport(startMs);
     }
+    if (logRecords.length > 0) yield { signal: 'logs', body: encodeResource('billing', logRecords) };
     if (delayedLedgers.length > 0) yield { signal: 'traces', body: encodeResource('ledger', delayedLedgers.flat()) };
   }
 
@@ -105,7 +120,18 @@ export class DayTraffic {
       spansByMethod,
       p99NsByMethod: boundP99ByMethod(spans),
       urlsWithWord: passCount * spans.filter(({ url }) => url.includes(urlWord)).length,
+      variants: computeVariantTruth(this.#payments.facts, this.#background),
+      secondTenantRevenue: sum(Object.values(this.#secondTenantPayments.totals.revenueByCurrency)),
     };
+  }
+
+  /** Both tenants have a service named `billing`, so a store that mixes them up gives wrong answers. */
+  #generateSecondTenantExport(startMs: number): OtlpExport {
+    const spans = Array.from(
+      { length: paymentsPerExport },
+      () => this.#secondTenantPayments.generate(startMs, this.#background.exportIntervalMs).billing,
+    );
+    return { signal: 'traces', tenant: secondTenant, body: encodeResource('billing', spans) };
   }
 
   *#replayBackground(): Generator<{ index: number; startMs: number; backgroundBody: Buffer }, void, void> {

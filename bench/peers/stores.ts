@@ -18,6 +18,8 @@ export type StoreName = (typeof storeNames)[number];
 export interface OtlpExport {
   readonly signal: 'traces' | 'logs';
   readonly body: Buffer;
+  /** Requires a node with `--tenant-header`. */
+  readonly tenant?: string;
 }
 
 export interface Store {
@@ -33,6 +35,8 @@ export interface Store {
   finishLoading(): Promise<number>;
 }
 
+export const tenantHeader = 'x-scope-orgid';
+
 const exportsInFlight = 16;
 /** Longer than the polling intervals of background work. */
 const idleWindowMs = 1_500;
@@ -45,9 +49,12 @@ export function* toTraceExports(bodies: Iterable<Buffer>): Generator<OtlpExport,
 }
 
 async function sendExports(url: string, basePath: string, exports: IterableIterator<OtlpExport>): Promise<void> {
-  const headers = { 'content-type': 'application/x-protobuf' };
   await withClient(url, (client) => {
-    const send = async ({ signal, body }: OtlpExport): Promise<boolean> => {
+    const send = async ({ signal, body, tenant }: OtlpExport): Promise<boolean> => {
+      const headers = {
+        'content-type': 'application/x-protobuf',
+        ...(tenant !== undefined && { [tenantHeader]: tenant }),
+      };
       const path = `${basePath}/${signal}`;
       const response = await client.send({ method: 'POST', path, headers, body, timeoutMs: requestTimeoutMs });
       if (response.status === 200 || response.status === 503) return response.status === 200;
@@ -60,11 +67,17 @@ async function sendExports(url: string, basePath: string, exports: IterableItera
 }
 
 /** Resolves once the process uses almost no CPU time. */
-export async function waitUntilIdle(store: Pick<Store, 'name' | 'pid'>): Promise<void> {
+export const waitUntilIdle = (store: Pick<Store, 'name' | 'pid'>): Promise<void> =>
+  waitUntilIdleFor(store, idleWindowMs);
+
+/** Resolves once the process has used almost no CPU time in each window of the last `minIdleMs`. */
+export async function waitUntilIdleFor(store: Pick<Store, 'name' | 'pid'>, minIdleMs: number): Promise<void> {
+  let idleMs = 0;
   const isIdle = async (): Promise<boolean> => {
     const readUsedUs = startCpuMeter([store.pid]);
     await delay(idleWindowMs);
-    return readUsedUs() <= maxIdleCores * idleWindowMs * 1_000;
+    idleMs = readUsedUs() <= maxIdleCores * idleWindowMs * 1_000 ? idleMs + idleWindowMs : 0;
+    return idleMs >= minIdleMs;
   };
   await eventually(`${store.name} to become idle`, isIdle, { timeoutMs: hourMs, intervalMs: 0 });
 }
@@ -138,10 +151,10 @@ export class QuorateStore implements Store {
     await this.waitUntilSettled();
   }
 
-  /** Resolves once the node is idle, and has indexed all of its packs. */
-  async waitUntilSettled(): Promise<void> {
+  /** Resolves once the node has been idle for `minIdleMs`, and has indexed all of its packs. */
+  async waitUntilSettled(minIdleMs = idleWindowMs): Promise<void> {
     const isSettled = async (): Promise<boolean> => {
-      await waitUntilIdle(this);
+      await waitUntilIdleFor(this, minIdleMs);
       const backlogs = await Promise.all(indexBacklogMetrics.map((metric) => fetchMetric(this.url, metric)));
       return backlogs.every((packCount) => packCount === 0);
     };

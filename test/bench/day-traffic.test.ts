@@ -6,7 +6,8 @@ import { zstdCompressSync } from 'node:zlib';
 import { expect, onTestFinished, test } from 'vitest';
 import { createBackground } from '../../bench/day/background.ts';
 import { encodeSpan } from '../../bench/day/payments.ts';
-import { DayTraffic } from '../../bench/day/traffic.ts';
+import { DayTraffic, secondTenant } from '../../bench/day/traffic.ts';
+import { slowThresholdMs } from '../../bench/day/variant-truth.ts';
 import { sumBy } from '../../bench/harness/statistics.ts';
 import { hourMs, minuteMs, nsPerMs } from '../../src/common/units.ts';
 import { type DecodedSpan, iterateSpans } from '../../src/otlp/read-trace.ts';
@@ -25,6 +26,9 @@ const sumCents = (spans: readonly DecodedSpan[]): number =>
 const countSpans = (spans: readonly DecodedSpan[]): number => spans.length;
 const totalBy = (spans: readonly DecodedSpan[], getKey: (span: DecodedSpan) => string, reduce: typeof countSpans) =>
   Object.fromEntries(Array.from(Map.groupBy(spans, getKey), ([key, group]) => [key, reduce(group)]));
+const getCurrency = (span: DecodedSpan): string => getText(span, 'payment.currency');
+const isSlow = (span: DecodedSpan): boolean =>
+  Number(span.endTimeUnixNano - span.startTimeUnixNano) > slowThresholdMs * Number(nsPerMs);
 const byStep = (key: string, stepMs: number) => (span: DecodedSpan) =>
   `${getText(span, key)} at ${new Date(getStartMs(span) - (getStartMs(span) % stepMs)).toISOString()}`;
 
@@ -53,9 +57,12 @@ function writeRecording(): string {
 
 test.each([false, true])('the true answers equal a count over the decoded exports (messy: %s)', (isMessy) => {
   const traffic = new DayTraffic(createBackground(writeRecording(), 2_000), { toMs, isMessy });
-  const sent = [...traffic.generateExports()].flatMap(({ signal, body }) =>
-    signal === 'traces' ? [...iterateSpans(body)] : [],
-  );
+  const exports = [...traffic.generateExports()];
+  const decodeSpans = (selectedTenant: string): DecodedSpan[] =>
+    exports.flatMap(({ signal, body, tenant = 'default' }) =>
+      signal === 'traces' && tenant === selectedTenant ? [...iterateSpans(body)] : [],
+    );
+  const sent = decodeSpans('default');
   const distinct = [...new Map(sent.map((span) => [span.traceId + span.spanId, span])).values()];
   const spans = distinct.filter((span) => getStartMs(span) >= toMs - 24 * hourMs && getStartMs(span) < toMs);
   const billing = spans.filter(({ resource }) => resource.serviceName === 'billing');
@@ -72,13 +79,27 @@ test.each([false, true])('the true answers equal a count over the decoded export
     spansByService: totalBy(spans, ({ resource }) => resource.serviceName, countSpans),
     spansByMethod: totalBy(spans, (span) => getText(span, 'http.method'), countSpans),
     urlsWithWord: spans.filter((span) => getText(span, 'http.url').includes('cart')).length,
-    revenueByCurrency: totalBy(billing, (span) => getText(span, 'payment.currency'), sumCents),
+    revenueByCurrency: totalBy(billing, getCurrency, sumCents),
     revenueByMerchantAndHour: totalBy(billing, byStep('payment.merchant', hourMs), sumCents),
     revenueByCurrencyAndStep: totalBy(billing, byStep('payment.currency', 20 * minuteMs), sumCents),
     mobileRevenue: sumCents(billing.filter(({ traceId }) => mobileTraces.has(traceId))),
     customers: customerRevenues.length,
     topCustomerRevenue: Math.max(...customerRevenues),
     paymentsWithoutLedger: billing.filter(({ traceId }) => !ledgerTraces.has(traceId)).length,
+    secondTenantRevenue: sumCents(decodeSpans(secondTenant)),
+  });
+  const { recentRange } = truth.variants;
+  const recent = billing.filter(
+    (span) => getStartMs(span) >= recentRange.fromMs && getStartMs(span) < recentRange.toMs,
+  );
+  expect(recentRange.toMs % 1_000).not.toBe(0);
+  expect(recent.length).toBeLessThan(billing.length);
+  expect(truth.variants).toEqual({
+    ...truth.variants,
+    recentRevenueByCurrency: totalBy(recent, getCurrency, sumCents),
+    slowRevenueByCurrency: totalBy(billing.filter(isSlow), getCurrency, sumCents),
+    slowSpansByMethod: totalBy(spans.filter(isSlow), (span) => getText(span, 'http.method'), countSpans),
+    revenueByChannel: totalBy(billing, ({ traceId }) => (mobileTraces.has(traceId) ? 'mobile' : 'web'), sumCents),
   });
   expect(spans.filter((span) => getText(span, 'order.id') === truth.sampleOrder)).toHaveLength(2);
   expect([sent.length > distinct.length, distinct.length > spans.length]).toEqual([isMessy, isMessy]);
