@@ -390,6 +390,8 @@ export const limits = {
   packEntriesMax: 2_048,
   /** Number of consecutive packs that share one run index. */
   runPacks: 32,
+  /** Time without new spans or packs after which a node also indexes the packs that do not fill a run (rule P17). */
+  shortRunIdleMs: 10_000,
   /** Minimum share of the space that a pack must save. Otherwise its entries stay as they are. */
   packSavingsPercentMin: 25,
   /** Size of the log entries that are packed before the log is compacted. */
@@ -429,6 +431,8 @@ export const limits = {
   scrubTickMs: 250,
   /** The scrub pauses while more bytes than this are waiting to be written to the log. */
   scrubYieldBytes: 1 * MiB,
+  /** Time after startup during which the scrub checks only the checksums of run indexes, and recomputes none. */
+  scrubRunIndexDelayMs: 60_000,
   /** Delay between the end of one scrub pass and the start of the next. */
   scrubRestMs: 86_400_000,
 
@@ -787,6 +791,8 @@ export type Tuning = Pick<
   | 'retentionWindowBytesMin'
   | 'runPacks'
   | 'scrubRestMs'
+  | 'scrubRunIndexDelayMs'
+  | 'shortRunIdleMs'
   | 'transferChunkBytes'
   | 'transferTimeoutMs'
   | 'trimEveryMs'

@@ -61,6 +61,7 @@ import { computeWindowBounds } from './maintenance/retention.ts';
 import { DuplicateMarker } from './maintenance/duplicate-marker.ts';
 import { SegmentBuilder } from './maintenance/segment-builder.ts';
 import { Packer } from './maintenance/packer.ts';
+import { IngestMonitor } from './maintenance/ingest-monitor.ts';
 import { RunIndexer } from './maintenance/run-indexer.ts';
 import { ScanIndexer } from './maintenance/scan-indexer.ts';
 import { Scrubber } from './maintenance/scrub.ts';
@@ -130,7 +131,7 @@ export interface LogGroupOptions {
 type ReplicaComponents = Pick<
   LogGroup,
   'replica' | 'index' | 'expiry' | 'localWrites' | 'metadata' | 'tombstoneTracker' | 'unpurgedBlocks' | 'history'
-> & { readonly consumers: readonly LogConsumer[] };
+> & { readonly consumers: readonly LogConsumer[]; readonly ingestMonitor: IngestMonitor };
 
 const pollIntervalMs = 5;
 
@@ -227,7 +228,11 @@ export class LogGroup {
       recordCommitAndFormatLevel: (level: number) => replica.recordCommitAndFormatLevel(level),
     };
     this.#scanIndexer = new ScanIndexer(indexerOptions);
-    this.runIndexer = new RunIndexer({ ...indexerOptions, isPurging: () => this.purger.isActive });
+    this.runIndexer = new RunIndexer({
+      ...indexerOptions,
+      ingestMonitor: components.ingestMonitor,
+      isPurging: () => this.purger.isActive,
+    });
     this.scrubber = Scrubber.start({
       ...context,
       indexers: [this.#scanIndexer, this.runIndexer],
@@ -333,8 +338,21 @@ export class LogGroup {
       lookup: (trace) => index.lookup(trace),
       traceIndex: index,
     });
+    const ingestMonitor = new IngestMonitor({
+      clock: platform.clock,
+      catalog: context.packs.catalog,
+      idleAfterMs: limits.shortRunIdleMs,
+    });
     // The tombstone tracker comes first, so that no other consumer sees deleted traces.
-    const consumers = [tombstoneTracker, index, unpurgedBlocks, localWrites, history, ...options.consumers];
+    const consumers = [
+      tombstoneTracker,
+      index,
+      unpurgedBlocks,
+      localWrites,
+      history,
+      ingestMonitor,
+      ...options.consumers,
+    ];
     const expiry = new ExpiryCoordinator({ ...context, clock: platform.clock, index, metadata });
     // The replica calls `onMembershipChange` once before `group` is set, so `LogGroupStarter` calls it again.
     const replica = await Replica.start({
@@ -360,7 +378,7 @@ export class LogGroup {
     });
     for (const { index: hole, reason } of log.recoveryResult.holes) logReader.reportCorruption(hole, reason);
     const components = { replica, index, expiry, localWrites, metadata, tombstoneTracker, unpurgedBlocks, history };
-    group = new LogGroup(context, options, { ...components, consumers });
+    group = new LogGroup(context, options, { ...components, consumers, ingestMonitor });
     return group;
   }
 

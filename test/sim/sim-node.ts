@@ -64,6 +64,8 @@ export interface Boot {
   readonly process: SimProcess;
   readonly disk: SimDisk;
   readonly isPacking: boolean;
+  /** The number of packs in a full run. */
+  readonly runPacks: number;
   readonly compute: SimCompute;
   readonly segments: ObservedSegmentCache;
   /** Null until the data directory has been opened. */
@@ -89,6 +91,7 @@ const smallLimits = {
   indexFlushEntries: 24,
   logVerifyBytes: verifiedTailBytes,
   scrubRestMs: 5_000,
+  scrubRunIndexDelayMs: 1_000,
   clockToleranceMs,
   transferTimeoutMs: 1_500,
   trimEveryMs: 1_500,
@@ -99,7 +102,9 @@ export const maxUnflushedEntries = 2 * smallLimits.indexFlushEntries;
 export const maxPackAfterMs = 4_000;
 
 /** Each boot has its own settings, so pack boundaries differ between nodes, and some ranges are not worth packing. */
-function drawPacking(random: SimRandom): Partial<Tuning> & { readonly packAfterMs: number | null } {
+function drawPacking(
+  random: SimRandom,
+): Partial<Tuning> & Pick<Tuning, 'runPacks'> & { readonly packAfterMs: number | null } {
   return {
     packAfterMs: random.chance(0.1) ? null : random.between(100, maxPackAfterMs),
     packEntriesMax: random.pick([3, 8, 16, 32]),
@@ -111,6 +116,8 @@ function drawPacking(random: SimRandom): Partial<Tuning> & { readonly packAfterM
     packSavingsPercentMin: random.pick([-1_000, -1_000, 25, 40]),
     transferChunkBytes: random.pick([4_096, 16_384, 65_536]),
     runPacks: random.pick([1, 2, 3, 5]),
+    // With 0, the node builds and replaces short runs under load too.
+    shortRunIdleMs: random.pick([0, 0, 300, 2_000]),
   };
 }
 
@@ -186,7 +193,16 @@ export class SimNode {
     const compute = new SimCompute(process, clock, workerRandom, { inlineBudgetMs: 5 * workerRandom.below(2) });
     compute.threads.shouldCrash = ({ hasCrashed }) => workerRandom.below(25) === 0 && (!hasCrashed || this.failsTasks);
     compute.threads.onCrash = () => observer.onSegmentEvent('worker crashed');
-    const boot: Boot = { name, process, compute, disk, isPacking, segments, store: null };
+    const boot: Boot = {
+      name,
+      process,
+      compute,
+      disk,
+      isPacking,
+      runPacks: packTuning.runPacks,
+      segments,
+      store: null,
+    };
     this.#boot = boot;
     const fail = (error: Error): void => {
       if (!process.alive) return;

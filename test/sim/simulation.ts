@@ -135,6 +135,8 @@ export const coverageMarks = [
   'trim inside a pack',
   'purged pack',
   'run index',
+  'short run',
+  'short run replaced',
   'corrupt pack dropped',
   'pack restored to catalog',
   'new member catch-up from packs',
@@ -234,6 +236,8 @@ class Simulation {
   readonly #livelockDetector = new LivelockDetector();
   readonly #journal: Journal;
   readonly #marks = new Set<CoverageMark>();
+  /** The last entry of each run, by its node and its first entry. */
+  readonly #runEnds = new Map<string, number>();
   readonly #configurations: ConfigurationTracker;
   readonly #atlas: FaultAtlas;
   readonly #nodes: SimNode[] = [];
@@ -489,7 +493,8 @@ class Simulation {
       this.#journal.add({ kind: 'note', text: `${node.id} marks entries ${first} to ${last} as ${state}` });
       if (state === 'packed' && isTransferring(node))
         for (const entry of view.packs.find(first)?.entries ?? []) this.#purgeChecker.onWritten(node.id, entry);
-      if (state === 'packed' && record.runIndex !== undefined) this.#marks.add('run index');
+      if (state === 'dropped') this.#runEnds.delete(`${node.id} ${first}`);
+      if (state === 'packed' && record.runIndex !== undefined) this.#onRunListed(node, first, record.runIndex.last);
       if (state === 'packed' && (record.scanIndex ?? record.runIndex) !== undefined) continue;
       if (state === 'skipped') this.#marks.add('skipped range');
       else if (state === 'packed' && deletedIndexes.size === 0) this.#marks.add('pack restored to catalog');
@@ -501,6 +506,17 @@ class Simulation {
       } else if (previousEntries.size === 0) this.#marks.add('corrupt pack dropped');
       else this.#marks.add(first <= view.base ? 'trim inside a pack' : 'purged pack');
     }
+  }
+
+  #onRunListed(node: SimNode, first: number, last: number): void {
+    this.#marks.add('run index');
+    const { packs } = node.view.packs;
+    const packCount = packs.filter((pack) => pack.first >= first && pack.last <= last).length;
+    const isNewest = packs.every((pack) => pack.last <= last);
+    if (isNewest && packCount < (node.boot?.runPacks ?? 0)) this.#marks.add('short run');
+    const key = `${node.id} ${first}`;
+    if (last > (this.#runEnds.get(key) ?? Infinity)) this.#marks.add('short run replaced');
+    this.#runEnds.set(key, last);
   }
 
   #onTransferRequest(from: NodeId, to: NodeId, { what: phase }: TransferRequest): void {

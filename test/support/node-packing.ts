@@ -25,7 +25,7 @@ export const waitUntilPacked = (node: LocalNode, timeoutMs = hangTimeoutMs): Pro
     { timeoutMs, intervalMs: 200 },
   );
 
-/** Resolves once all packs of the node have a scan index, and all full runs have theirs. */
+/** Resolves once all packs of the node have a scan index, and no run is waiting for its own. */
 export async function waitUntilIndexed({ id, http }: LocalNode, timeoutMs = hangTimeoutMs): Promise<void> {
   const isIndexed = async (): Promise<boolean> =>
     (await fetchMetric(http, 'quorate_packs_unindexed')) === 0 &&

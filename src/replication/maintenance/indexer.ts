@@ -33,6 +33,8 @@ export interface IndexerOptions extends Pick<
 export interface IndexKind {
   readonly jobName: string;
   readonly sourcesPerRound: number;
+  /** The time after startup during which the scrub verifies only checksums. */
+  readonly recomputeDelayMs: number;
   readonly messages: Readonly<Record<'buildFailed' | 'corrupt' | 'mismatch', string>>;
 }
 
@@ -45,8 +47,8 @@ export type RunTask = <Input, Output>(task: Task<Input, Output>, input: Input) =
 /** An index on disk, as the scrub sees it. */
 export interface StoredIndex {
   readonly source: IndexSource;
-  /** Resolves with null if the index is corrupt, which takes it out of use. */
-  read(): Promise<Uint8Array[] | null>;
+  /** An index that turns out to be `corrupt` is taken out of use. One that is `gone` was removed for another reason. */
+  read(): Promise<Uint8Array[] | 'corrupt' | 'gone'>;
   isListed(): boolean;
   /** Recomputes the index from the records of its packs, and compares it with the result of `read`. */
   matches(records: readonly Uint8Array[], contents: readonly Uint8Array[], runTask: RunTask): Promise<boolean>;
@@ -82,10 +84,10 @@ export abstract class Indexer<Built> {
       isCpuContended: () => platform.isCpuContended?.() === true,
       isUrgent: () => false,
     });
-    this.#verificationBudget = new VerificationBudget(platform.clock);
+    this.#verificationBudget = new VerificationBudget(platform.clock, kind.recomputeDelayMs);
   }
 
-  /** Yields the sources to index, newest first. */
+  /** Yields the sources to index, in the order in which to build them. */
   protected abstract plan(): IteratorObject<IndexSource>;
 
   /** Called before the indexes of a round are built. */
@@ -177,8 +179,8 @@ export abstract class Indexer<Built> {
     const { source } = index;
     const { generation } = platform.compute;
     const contents = await index.read();
-    if (!this.#hasPacks(source)) return true;
-    if (contents === null) {
+    if (contents === 'gone' || !this.#hasPacks(source)) return true;
+    if (contents === 'corrupt') {
       logger.warn(toEntryRange(source), this.#kind.messages.corrupt);
       return false;
     }
@@ -208,15 +210,17 @@ const burstBytes = 2 * MiB;
  */
 class VerificationBudget {
   readonly #clock: Clock;
+  readonly #startMs: number;
   #emptyAtMs = -Infinity;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, delayMs: number) {
     this.#clock = clock;
+    this.#startMs = clock.monotonicMs() + delayMs;
   }
 
   take(bytes: number): boolean {
     const nowMs = this.#clock.monotonicMs();
-    if (this.#emptyAtMs > nowMs) return false;
+    if (nowMs < this.#startMs || this.#emptyAtMs > nowMs) return false;
     this.#emptyAtMs = Math.max(this.#emptyAtMs, nowMs - burstBytes / bytesPerMs) + bytes / bytesPerMs;
     return true;
   }

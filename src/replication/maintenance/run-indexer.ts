@@ -1,4 +1,4 @@
-/** Builds and verifies the indexes of runs of packs (rules P15 and P16 in docs/protocol.md). */
+/** Builds and verifies the indexes of runs of packs (rules P15 to P17 in docs/protocol.md). */
 import type { PackInfo } from '../../store/packs/pack-catalog.ts';
 import { planRuns } from '../../store/packs/run-planner.ts';
 import { type BuiltRunIndex, encodeRunRecords } from '../../store/packs/run-records.ts';
@@ -12,13 +12,15 @@ import {
   type RunTask,
   type StoredIndex,
 } from './indexer.ts';
+import type { IngestMonitor } from './ingest-monitor.ts';
 
 export interface RunIndexerOptions extends IndexerOptions {
+  readonly ingestMonitor: Pick<IngestMonitor, 'isIdle'>;
   /** A purge waits for the workers' tasks, and would drop many of the new runs again. */
   readonly isPurging: () => boolean;
 }
 
-const runIndexKind: IndexKind = {
+const runIndexKind: Omit<IndexKind, 'recomputeDelayMs'> = {
   jobName: 'run-indexing',
   sourcesPerRound: 1,
   messages: {
@@ -32,13 +34,22 @@ const runIndexKind: IndexKind = {
 /** A backlog of fewer packs, as after a purge, is not worth a log message. */
 const minLoggedPacks = 256;
 
+/** Valid while its inputs are unchanged, so that an idle node does not plan at every poll. */
+interface CachedPlan {
+  readonly version: number;
+  readonly isIdle: boolean;
+  readonly isTrimmed: boolean;
+  readonly runs: readonly IndexSource[];
+}
+
 export class RunIndexer extends Indexer<BuiltRunIndex> {
   readonly #options: RunIndexerOptions;
-  #plan: { readonly version: number; readonly runs: readonly PackInfo[][] } | null = null;
+  #plan: CachedPlan | null = null;
   #hasLoggedBacklog = false;
 
   constructor(options: RunIndexerOptions) {
-    super(options, runIndexKind);
+    // Recomputing a run occupies a worker for long enough to delay the first queries after a restart.
+    super(options, { ...runIndexKind, recomputeDelayMs: options.limits.scrubRunIndexDelayMs });
     this.#options = options;
   }
 
@@ -47,10 +58,15 @@ export class RunIndexer extends Indexer<BuiltRunIndex> {
     return this.#plannedRuns.reduce((sum, { length }) => sum + length, 0);
   }
 
-  get #plannedRuns(): readonly PackInfo[][] {
-    const { packs, limits } = this.#options;
+  get #plannedRuns(): readonly IndexSource[] {
+    const { packs, limits, log, ingestMonitor } = this.#options;
     const version = packs.catalog.version + packs.runs.version;
-    if (this.#plan?.version !== version) this.#plan = { version, runs: planRuns(packs.catalog, packs.runs, limits) };
+    const isIdle = ingestMonitor.isIdle();
+    const isTrimmed = (log.base?.position.index ?? 0) > 0;
+    if (this.#plan?.version !== version || this.#plan.isIdle !== isIdle || this.#plan.isTrimmed !== isTrimmed) {
+      const runs = planRuns(packs.catalog, packs.runs, { runPacks: limits.runPacks, isIdle, isTrimmed });
+      this.#plan = { version, isIdle, isTrimmed, runs };
+    }
     return this.#plan.runs;
   }
 
@@ -88,7 +104,10 @@ export class RunIndexer extends Indexer<BuiltRunIndex> {
     if (run?.first !== info.first) return null;
     return {
       source: packs.runs.listPacks(run),
-      read: () => packs.runs.read(run, listAllChunks(run)),
+      read: async () => {
+        const chunks = await packs.runs.read(run, listAllChunks(run));
+        return chunks ?? (packs.runs.isCorrupt(run) ? 'corrupt' : 'gone');
+      },
       isListed: () => packs.runs.has(run),
       matches: (records, chunks, runTask) => runTask(verifyRunIndexTask, { records, chunks }),
       discard: () => packs.discardRunIndex(run),

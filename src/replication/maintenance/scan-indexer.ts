@@ -17,6 +17,7 @@ const scanIndexKind: IndexKind = {
   jobName: 'scan-indexing',
   // They share one synced write.
   sourcesPerRound: 16,
+  recomputeDelayMs: 0,
   messages: {
     buildFailed: 'failed to build a scan index; will retry',
     corrupt: 'log scrub found a corrupt scan index; rebuilding it',
@@ -58,7 +59,7 @@ export class ScanIndexer extends Indexer<BuiltScanIndex> {
       source: [info],
       read: async () => {
         const parts = await packs.readIndexParts([info], allIndexParts);
-        return parts.every((part) => part !== null) ? parts : null;
+        return parts.every((part) => part !== null) ? parts : 'corrupt';
       },
       isListed: () => packs.catalog.has(info),
       matches: (records, parts, runTask) => runTask(verifyScanIndexTask, { record: records[0] as Uint8Array, parts }),

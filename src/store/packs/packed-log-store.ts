@@ -191,10 +191,18 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
     if (built.length > 0) await this.installIndexes(built);
   }
 
-  /** Stores a run index, unless one of its packs has been dropped since it was read (rule P16). */
+  /**
+   * Stores a run index in place of those that it overlaps, unless one of its packs has been dropped since it was read
+   * (rule P16). Rejects with `DeferredWriteError` if the disk is full.
+   */
   installRunIndex(built: BuiltRunIndex): Promise<void> {
     const isCurrent = (): boolean => built.packs.every((info) => this.catalog.has(info));
     return this.#withPackStoreLock(async () => {
+      await this.#withCatalogLock(async () => {
+        if (!isCurrent()) return;
+        this.runs.discard(built.run);
+        await this.#rewriteStaleRecords();
+      });
       await this.#eraseGarbage();
       if (!isCurrent()) return;
       const listRun = await this.runs.write(built).catch(this.#rejectPackWrite);
@@ -204,6 +212,21 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
         await this.#writeLogOrDefer(built.packs.slice(0, 1).map(createCatalogPut));
       });
     });
+  }
+
+  /**
+   * Must succeed before a run index is written. Startup searches for garbage only between the runs that the catalog
+   * describes, so after a crash, a stale description would hide the new chunks from purges. Requires the catalog lock.
+   */
+  async #rewriteStaleRecords(): Promise<void> {
+    const { packsWithStaleRecord } = this.runs;
+    const stalePacks = [...packsWithStaleRecord];
+    const operations = stalePacks.filter((info) => this.catalog.has(info)).map(createCatalogPut);
+    if (operations.length > 0)
+      await this.unpackedStore.batch(operations, deferrableWrite).catch((error: unknown) => {
+        throw error instanceof DeferredWriteError ? error : this.onWriteFailure(error);
+      });
+    for (const info of stalePacks) packsWithStaleRecord.delete(info);
   }
 
   /** Stops using a wrong run index, even after a restart. */

@@ -34,11 +34,14 @@ export class RunStore {
   bytes = 0;
   /** Increases whenever the list changes. */
   version = 0;
+  /** The packs whose catalog record on disk may still describe an index that is no longer listed. */
+  readonly packsWithStaleRecord = new Set<PackInfo>();
   readonly #kvStore: KeyValueStore;
   readonly #catalog: PackCatalog;
   /** In log order. */
   readonly #runs: IndexedRun[] = [];
   readonly #garbage = new Set<Garbage>();
+  readonly #corruptRuns = new WeakSet<EntryRange>();
   #hasCompactedGaps = false;
 
   private constructor(kvStore: KeyValueStore, catalog: PackCatalog) {
@@ -54,7 +57,7 @@ export class RunStore {
       const run = { first: info.first, ...info.runIndex };
       const isValid = run.packsChecksum === computePacksChecksum(store.listPacks(run));
       if (isValid && run.first > (store.#runs.at(-1)?.last ?? -1)) store.#add(run);
-      else info.runIndex = undefined;
+      else store.#clearDescription(info);
     }
     for (const range of store.listGaps()) {
       const keys = await kvStore.keys(toRunKeyRange(range)).catch(ignoreCorruption([]));
@@ -98,8 +101,15 @@ export class RunStore {
     );
     const results = chunks.map((chunk, position) => decodeChunkRecord(records[position], run, chunk));
     if (results.every((bytes) => bytes !== null)) return this.has(run) ? results : null;
-    if (this.has(run)) this.discard(run);
+    if (!this.has(run)) return null;
+    this.#corruptRuns.add(run);
+    this.discard(run);
     return null;
+  }
+
+  /** Whether `read` has discarded the run's index. */
+  isCorrupt(run: EntryRange): boolean {
+    return this.#corruptRuns.has(run);
   }
 
   /** Turns the indexes that overlap a range into garbage. */
@@ -108,16 +118,21 @@ export class RunStore {
     this.#runs.splice(findFirstEndingAtOrAfter(this.#runs, first), runs.length);
     for (const run of runs) {
       const info = this.#catalog.find(run.first);
-      if (info !== null) info.runIndex = undefined;
+      if (info !== null) this.#clearDescription(info);
       this.bytes -= run.bytes;
       this.version += 1;
       this.#garbage.add(toGarbage(run));
     }
   }
 
+  #clearDescription(info: PackInfo): void {
+    info.runIndex = undefined;
+    this.packsWithStaleRecord.add(info);
+  }
+
   /**
    * Writes and syncs an index, which counts as garbage until the returned function lists it. There must be no other
-   * garbage, because that could have the same keys.
+   * garbage, because that could have the same keys, and no listed run that overlaps it.
    */
   async write({ packs, run, writes }: BuiltRunIndex): Promise<() => void> {
     const [garbage, { gte, lt }] = [toGarbage(run), toRunKeyRange(run)];

@@ -277,7 +277,7 @@ test('the scrub replaces a wrong index with valid checksums, and the results tha
   await cluster.runUntilDone(() => cluster.getRaftNode(node).requireGroup().scrubber.status.findings === 1);
   expect(await sumCents()).toBe(allCents);
   await waitUntilIndexed();
-  expect([await sumCents(), listRuns().length]).toEqual([allCents, runs.length]);
+  expect([await sumCents(), listRuns().slice(0, runs.length)]).toEqual([allCents, runs]);
 });
 
 test('a purge erases the index before it is complete, and an index that was built earlier is not stored', async () => {
