@@ -4,7 +4,7 @@
 SHELL := /bin/bash
 export PATH := $(CURDIR)/node_modules/.bin:$(PATH)
 .DEFAULT_GOAL := help
-wasm := src/store/blocks/wasm/summarise.wasm src/store/packs/wasm/pack.wasm
+wasm := src/store/blocks/wasm/summarise.wasm src/store/packs/wasm/pack.wasm src/query/vector/wasm/operators.wasm
 manual := ui/manual/dist/index.html
 .PHONY: help dev install build dist image tools check format test test-changed test-all test-deep test-ui test-packages test-containers interop exporter-retries pictures unit sim plant-seeds model soak fuzz bench bench-scale starts profile demo docs
 
@@ -22,7 +22,7 @@ node_modules/.package-lock.json: package-lock.json
 	@bin/pinned-node --version >/dev/null
 	@touch $@
 
-$(wasm): node_modules/.package-lock.json $(wildcard src/store/*/wasm/*.ts src/store/*/*-constants.ts) src/otlp/span-tags.ts
+$(wasm): node_modules/.package-lock.json $(wildcard src/*/*/wasm/*.ts src/*/*/*-constants.ts) src/otlp/span-tags.ts
 	@npm run --silent build:wasm
 	@touch $(wasm)
 

@@ -50,7 +50,7 @@ const config: KnipConfig = {
   ],
   project: [
     'src/**/*.ts!',
-    '!src/store/*/wasm/**',
+    '!src/*/*/wasm/**',
     'packaging/**/*.ts',
     'bench/**/*.ts',
     'demo/**/*.ts',

@@ -23,7 +23,7 @@ export default defineConfig({
   plugins: ['typescript', 'unicorn', 'oxc', 'import', 'node', 'promise', 'vitest'],
   jsPlugins: ['./test/tooling/lint-rules.ts'],
   // AssemblyScript has types that TypeScript lacks, and its own compiler checks them.
-  ignorePatterns: ['src/store/*/wasm/**'],
+  ignorePatterns: ['src/*/*/wasm/**'],
   options: { typeAware: true, denyWarnings: true, reportUnusedDisableDirectives: 'error' },
   categories: { correctness: 'error', suspicious: 'error' },
   rules: {

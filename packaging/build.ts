@@ -100,6 +100,7 @@ await bundle.close();
 
 cpSync(join(root, 'src/store/blocks/wasm/summarise.wasm'), join(lib, 'summarise.wasm'));
 cpSync(join(root, 'src/store/packs/wasm/pack.wasm'), join(lib, 'pack.wasm'));
+cpSync(join(root, 'src/query/vector/wasm/operators.wasm'), join(lib, 'operators.wasm'));
 cpSync(join(root, 'node_modules/parquet-wasm/esm/parquet_wasm_bg.wasm'), join(lib, 'parquet.wasm'));
 cpSync(join(root, 'ui/dist'), join(lib, 'ui'), { recursive: true });
 cpSync(join(root, 'ui/manual/dist'), join(lib, 'manual'), { recursive: true });

@@ -1,25 +1,6 @@
 /** Assembles one node from the platform, the peer transport, the trace store and the API, and stops them in order. */
-import { computeWorkerUrl } from './common/program-files.ts';
-import { computeWorkerCount, readAvailableCores } from './platform/real/worker-count.ts';
-import { startWorkerThread } from './platform/real/worker-threads.ts';
-import { WorkerPool } from './platform/worker-pool.ts';
-import { packStoreName } from './store/packs/pack-store.ts';
 import { toListenError } from './api/http/listen-errors.ts';
 import { ServiceGraph } from './api/metrics/service-graph.ts';
-import { localStoreNames } from './replication/ap/local-log.ts';
-import type { NodeConfig } from './config/node-config.ts';
-import type { Logger } from './common/logger.ts';
-import { Redactor } from './otlp/redaction/redactor.ts';
-import { type Address, formatAddress } from './platform/pipe.ts';
-import { readAvailableMemoryBytes } from './platform/real/memory.ts';
-import { computeColumnCacheBytes } from './store/segments/segment-cache.ts';
-import { RealPipeNetwork } from './platform/real/pipe.ts';
-import type { Platform } from './platform/platform.ts';
-import { openRealPlatform } from './platform/real/platform.ts';
-import { CrashLoopDetector } from './platform/real/crash-loop-detector.ts';
-import { asNodeId, type Term } from './raft/types.ts';
-import { TraceStore } from './service/trace-store.ts';
-import { TcpTransport } from './replication/transport/tcp.ts';
 import { openApiResources } from './api/startup/api-resources.ts';
 import { describeLeaderSettings } from './api/startup/leader-settings.ts';
 import { startNodeApi } from './api/startup/node-api.ts';
@@ -28,6 +9,26 @@ import {
   createArchiveReader,
   removeTemporaryArchiveFiles,
 } from './archive/process/archive-processes.ts';
+import type { Logger } from './common/logger.ts';
+import { computeWorkerUrl } from './common/program-files.ts';
+import type { NodeConfig } from './config/node-config.ts';
+import { Redactor } from './otlp/redaction/redactor.ts';
+import { type Address, formatAddress } from './platform/pipe.ts';
+import type { Platform } from './platform/platform.ts';
+import { CrashLoopDetector } from './platform/real/crash-loop-detector.ts';
+import { readAvailableMemoryBytes } from './platform/real/memory.ts';
+import { RealPipeNetwork } from './platform/real/pipe.ts';
+import { openRealPlatform } from './platform/real/platform.ts';
+import { computeWorkerCount, readAvailableCores } from './platform/real/worker-count.ts';
+import { startWorkerThread } from './platform/real/worker-threads.ts';
+import { WorkerPool } from './platform/worker-pool.ts';
+import { asNodeId, type Term } from './raft/types.ts';
+import { localStoreNames } from './replication/ap/local-log.ts';
+import { TcpTransport } from './replication/transport/tcp.ts';
+import { TraceStore } from './service/trace-store.ts';
+import { WarmUp } from './service/warm-up.ts';
+import { packStoreName } from './store/packs/pack-store.ts';
+import { computeColumnCacheBytes } from './store/segments/segment-cache.ts';
 import { CorruptionError, UnsupportedFormatError } from './store/storage-errors.ts';
 import { findWorkerTask } from './worker-tasks.ts';
 
@@ -130,7 +131,7 @@ async function verifyTablesAfterCrashLoop(
 }
 
 async function startOnPlatform(
-  platform: Platform,
+  platform: Platform & { readonly compute: WorkerPool },
   { config, logger, signal }: { config: NodeConfig; logger: Logger; signal: AbortSignal | undefined },
 ): Promise<RunningNode> {
   const apiResources = await openApiResources(config, platform.clock, logger);
@@ -200,6 +201,15 @@ async function startOnPlatform(
     },
   );
   for (const file of watchedFiles) file.startWatching();
+  const warmUp = new WarmUp({
+    store,
+    clock: platform.clock,
+    logger,
+    startWorkers: () => platform.compute.leaveMainThread(),
+  });
+  warmUp.schedule(0);
+  // The next of a stream of purges would end the new workers again.
+  platform.compute.onReset = () => warmUp.schedule(2 * workerWarmUpMs);
   const { http, grpc } = api;
   const peer = transport.address ?? config.peer;
   logger.info(
@@ -215,6 +225,7 @@ async function startOnPlatform(
       for (const file of watchedFiles) await file.reload();
     },
     stop: async () => {
+      warmUp.stop();
       for (const file of watchedFiles) file.close();
       // Transfer leadership first, so that the cluster already has a new leader if this process is killed during a slow
       // shutdown.

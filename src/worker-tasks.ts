@@ -2,8 +2,9 @@
 import type { AnyTask } from './platform/compute.ts';
 import { summarizeTask } from './query/aggregate/summary-task.ts';
 import { callGraphTask } from './query/analysis/call-graph-task.ts';
-import { traceIdsTask } from './query/join/trace-ids-task.ts';
-import { measureTask } from './query/measure/measure-sink.ts';
+import { traceIdsTask, traceRowsTask } from './query/join/trace-ids-task.ts';
+import { measureTask } from './query/measure/measure-task.ts';
+import { traceValuesTask } from './query/scan/trace-value-task.ts';
 import { assembleSpansTask, findBlocksTask, findRunEntriesTask } from './query/tasks/scan-tasks.ts';
 import { verifyPackTask, writePackTask } from './store/packs/pack-tasks.ts';
 import { buildRunIndexTask, verifyRunIndexTask } from './store/runs/run-builder.ts';
@@ -19,7 +20,10 @@ const tasks: readonly AnyTask[] = [
   findBlocksTask,
   assembleSpansTask,
   findRunEntriesTask,
-  ...[summarizeTask, measureTask, traceIdsTask].flatMap(({ forPacks, forRun }) => [forPacks, forRun]),
+  ...[summarizeTask, measureTask, traceIdsTask, traceRowsTask, traceValuesTask].flatMap(({ forPacks, forRuns }) => [
+    forPacks,
+    forRuns,
+  ]),
   callGraphTask,
 ];
 

@@ -153,7 +153,7 @@ export const limits = {
   spanGroupKeyCharactersMax: 128_000,
   /** Maximum number of measures in an aggregation. */
   aggregateMeasuresMax: 8,
-  /** Number of groups beyond which an aggregation ranks them in a pass of its own. Gateways of release 1.0.0 need this many in one pass. */
+  /** Number of groups in a cell beyond which a gateway ranks them in a pass of its own, and beyond which an export divides its groups. Gateways of release 1.0.0 need this many in one pass. */
   aggregateRowsMax: 100_000,
   /** Memory for the groups, distinct values and joins of all queries on a node or gateway. One table may use half of it. */
   queryMemoryBytes: 256 * MiB,
@@ -163,7 +163,7 @@ export const limits = {
   cellJoinTracesMax: 500_000,
   /** Approximate size of the spans that a cell returns for one request of a gateway's join. */
   cellJoinBytesMax: 16 * MiB,
-  /** Number of non-empty steps, over all groups, beyond which an aggregation computes its series in a second pass. */
+  /** Number of non-empty steps, over all groups of a cell, beyond which a gateway computes the series of an aggregation in a second pass. */
   aggregateTalliesMax: 20_000,
   /** Size of the blocks in the time range beyond which an aggregation uses rollups, if they have its measures. */
   aggregateScanBytesMax: 128 * MiB,

@@ -12,6 +12,7 @@ export const jsonWorkerUrl = resolveFile('../api/json/json-worker.ts', 'json-wor
 export const verifyWorkerUrl = resolveFile('../cli/commands/data/verify-worker.ts', 'verify-worker.js');
 export const archiveReaderUrl = resolveFile('../archive/process/reading-worker.ts', 'archive-reader.js');
 export const summarizeWasmUrl = resolveFile('../store/blocks/wasm/summarise.wasm', 'summarise.wasm');
+export const operatorsWasmUrl = resolveFile('../query/vector/wasm/operators.wasm', 'operators.wasm');
 export const packWasmUrl = resolveFile('../store/packs/wasm/pack.wasm', 'pack.wasm');
 export const archiveWriterUrl = resolveFile('../archive/process/writing-worker.ts', 'archive-writer.js');
 export const parquetWasmUrl = resolveFile('../../node_modules/parquet-wasm/esm/parquet_wasm_bg.wasm', 'parquet.wasm');

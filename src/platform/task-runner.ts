@@ -93,13 +93,20 @@ export class TaskRunner {
         break;
       }
       case 'cancel':
-        this.#tasks.delete(id);
+        this.#abandon(id);
     }
   }
 
   /** Abandons all tasks. */
   stop(): void {
-    this.#tasks.clear();
+    for (const id of this.#tasks.keys()) this.#abandon(id);
+  }
+
+  /** Runs the job's `finally` blocks, which erase its memory. They are deferred, because the job may be executing. */
+  #abandon(id: number): void {
+    const job = this.#tasks.get(id)?.job;
+    this.#tasks.delete(id);
+    void Promise.resolve().then(() => job?.return(undefined));
   }
 
   *#createJob({ id, name, input, hostMethods }: RunRequest, calls: RunningTask['pendingCalls']): WaitingJob<unknown> {

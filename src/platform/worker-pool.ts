@@ -71,6 +71,8 @@ const maxTaskId = 2 ** 31 - 1;
 export class WorkerPool implements Compute {
   readonly workerCount: number;
   generation = 0;
+  /** Called at the end of each reset. */
+  onReset: (() => void) | null = null;
   readonly #options: WorkerPoolOptions;
   /** The workers that have been started, by slot. */
   readonly #workers = new Map<number, WorkerHandle>();
@@ -114,6 +116,15 @@ export class WorkerPool implements Compute {
     await Promise.allSettled(Array.from(this.#tasks.values(), ({ result }) => result.promise));
     await this.#replaceWorkers();
     this.#lastResetMs = this.#options.clock.monotonicMs();
+    this.onReset?.();
+  }
+
+  /** From now on, only stale tasks run on the main thread. */
+  leaveMainThread(): void {
+    if (this.#inlineWorker === null) return;
+    void this.#inlineWorker.terminate();
+    this.#inlineWorker = null;
+    for (const task of this.#tasks.values()) this.#dispatch(task);
   }
 
   /** Ends all workers. Pending and later tasks fail with a `WorkerCrashError`. */
@@ -211,10 +222,7 @@ export class WorkerPool implements Compute {
   #receive(response: RunnerResponse): void {
     switch (response.kind) {
       case 'ready':
-        if (this.#inlineWorker === null) break;
-        void this.#inlineWorker.terminate();
-        this.#inlineWorker = null;
-        for (const task of this.#tasks.values()) this.#dispatch(task);
+        this.leaveMainThread();
         break;
       case 'call':
         void this.#callHost(response);

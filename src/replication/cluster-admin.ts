@@ -1,35 +1,35 @@
 /** The cluster's administrative interface. Operators can use it through any node. */
-import { DigestService, type StoreDigest } from './digest-service.ts';
-import type { LeaderInfo } from './membership/leadership.ts';
-import type { HistorySnapshot } from './membership/cluster-history.ts';
-import { summarizeClusterAcks, buildMemberStatuses, type ModeStatus, type StoreStatus } from './membership/status.ts';
-import type { StopDecision } from './membership/stop-permits.ts';
 import type { JobStatus } from '../platform/background-job.ts';
 import type { LatencyHistogram } from '../platform/latency-histogram.ts';
 import { asIndex, type IndexedConfiguration, type LogIndex, type NodeId } from '../raft/types.ts';
+import { isEmptyRange } from '../store/blocks/block-summary.ts';
+import type { DeletionList } from '../store/log/deletion-list.ts';
+import { isApMode } from '../store/log/log-metadata.ts';
+import { groupCompleteDeletions } from '../store/log/tombstone-record.ts';
+import type { ScanIndexTotals } from '../store/packs/pack-catalog.ts';
+import type { TombstoneSet } from '../store/tombstone-set.ts';
+import { BackupRegistry } from './backup-registry.ts';
+import { DigestService, type StoreDigest } from './digest-service.ts';
+import { copyExpiryMarkers, copyLog } from './log-copy.ts';
+import type { SpaceStatus } from './maintenance/disk-space-monitor.ts';
+import { getRetentionStatus } from './maintenance/expiry.ts';
+import type { PackingStatus } from './maintenance/packer.ts';
+import type { ScrubStatus } from './maintenance/scrub.ts';
+import type { HistorySnapshot } from './membership/cluster-history.ts';
+import type { LeaderInfo } from './membership/leadership.ts';
+import { summarizeClusterAcks, buildMemberStatuses, type ModeStatus, type StoreStatus } from './membership/status.ts';
+import type { StopDecision } from './membership/stop-permits.ts';
+import type { PolicyGuard } from './policy/policy-guard.ts';
+import type { SharedSettings } from './policy/shared-settings.ts';
+import type { RaftNode } from './raft-node.ts';
 import type { ReplicaStatus } from './replica/replica.ts';
 import type { WriteSummary } from './replica/write-times.ts';
-import { isApMode } from '../store/log/log-metadata.ts';
 import {
   type MemberChange,
   type ModeChange,
   noUnreplicatedSpans,
   type UnreplicatedSpans,
 } from './transport/transport.ts';
-import type { SharedSettings } from './policy/shared-settings.ts';
-import { getRetentionStatus } from './maintenance/expiry.ts';
-import type { ScanIndexTotals } from '../store/packs/pack-catalog.ts';
-import type { PackingStatus } from './maintenance/packer.ts';
-import type { ScrubStatus } from './maintenance/scrub.ts';
-import type { SpaceStatus } from './maintenance/disk-space-monitor.ts';
-import type { RaftNode } from './raft-node.ts';
-import type { DeletionList } from '../store/log/deletion-list.ts';
-import { groupCompleteDeletions } from '../store/log/tombstone-record.ts';
-import { isEmptyRange } from '../store/blocks/block-summary.ts';
-import type { TombstoneSet } from '../store/tombstone-set.ts';
-import { BackupRegistry } from './backup-registry.ts';
-import { copyExpiryMarkers, copyLog } from './log-copy.ts';
-import type { PolicyGuard } from './policy/policy-guard.ts';
 
 /** The state of a node's disk and of its queues. */
 export interface HealthStatus {
@@ -113,6 +113,11 @@ export class ClusterAdmin {
   /** The number of packs that were read from disk since startup. */
   get packReadCount(): number {
     return this.#node.context.packs.packStore.readCount;
+  }
+
+  /** The number of spans that scans have read since startup, by the path that they took. */
+  get scannedSpans(): Readonly<Record<'columns' | 'whole', number>> {
+    return this.#node.context.segments.scannedSpans;
   }
 
   get health(): HealthStatus {

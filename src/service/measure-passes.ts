@@ -15,14 +15,15 @@ import { allKeys, type KeyPartition, splitPartition } from '../query/keys/key-pa
 import { listRootOperandCaveats } from '../query/measure/caveats.ts';
 import { type GroupKeyValues, hashGroupKey } from '../query/measure/group-keys.ts';
 import { GroupRanking, type MeasureRequest } from '../query/measure/group-ranking.ts';
-import { isDistinctCount, type MeasurePlan } from '../query/measure/measure-plan.ts';
+import { isDistinctCount } from '../query/measure/measure-plan.ts';
 import { MeasureReport, type MeasureResult } from '../query/measure/measure-report.ts';
-import type { MeasureTable, TableOverflow } from '../query/measure/measure-table.ts';
+import { type MeasureTable, type TableOverflow, TableOverflowError } from '../query/measure/measure-table.ts';
+import { rankGroups } from '../query/measure/rank-groups.ts';
 import type { TabulationRequest } from '../query/measure/tabulate-spans.ts';
 import type { QueryProgress } from '../query/progress.ts';
 import type { TimeRangeNs } from '../query/time-range.ts';
-import type { Consistency, Freshness } from './views/consistency.ts';
 import type { RetainedTabulation, StatisticsService } from './statistics.ts';
+import type { Consistency, Freshness } from './views/consistency.ts';
 
 export interface MeasureReads {
   readonly statistics: Pick<StatisticsService, 'tabulateSpans'>;
@@ -39,17 +40,6 @@ export interface Measurement {
   readonly notSearched: readonly UnsearchedRange[];
   readonly maxDuplicates: number;
   readonly caveats: ReadonlySet<string>;
-}
-
-export class TableOverflowError extends Error {
-  readonly overflow: TableOverflow;
-  readonly plan: MeasurePlan;
-
-  constructor(overflow: TableOverflow, plan: MeasurePlan) {
-    super(`the table of an aggregation overflowed: ${overflow.cause}`);
-    this.overflow = overflow;
-    this.plan = plan;
-  }
 }
 
 export const isOverflow = (error: unknown, cause: TableOverflow['cause']): boolean =>
@@ -112,9 +102,9 @@ export class MeasurePasses {
   #runFirstPass(): Promise<MeasureResult | GroupRanking> {
     return this.#withTable<MeasureResult | GroupRanking>(this.#withPartials(this.#request, null), (table) => {
       // If estimates have ranked the groups, the result must be marked as an estimate too.
-      if (table.values === null) this.#request = { ...this.#request, distinctState: 'sketches' };
-      const report = new MeasureReport(table, this.#request);
-      return table.hasSteps ? report.build(this.#notSearched, null) : report.rank();
+      if (!table.hasValues) this.#request = { ...this.#request, distinctState: 'sketches' };
+      if (!table.hasSteps) return rankGroups(table, this.#request, new GroupRanking(this.#request));
+      return new MeasureReport(table, this.#request).build(this.#notSearched, null);
     });
   }
 
@@ -142,12 +132,10 @@ export class MeasurePasses {
     return this.#runPartitioned('values', request, async ([first = allKeys, ...rest]) => {
       const table = await this.#tabulate({ ...request, valuePartition: first });
       try {
-        table.discardValues();
+        if (rest.length > 0) table.discardValues();
         for (const valuePartition of rest)
-          await this.#withTable({ ...request, valuePartition }, function* ({ groups }) {
-            if (table.groups !== null && groups !== null) yield* table.groups.addValueCounts(groups);
-          });
-        return await this.#reads.executor.run(new MeasureReport(table, request).rank(ranking));
+          await this.#withTable({ ...request, valuePartition }, (part) => table.addValueCounts(part));
+        return await this.#reads.executor.run(rankGroups(table, request, ranking));
       } finally {
         table.release();
       }
@@ -204,13 +192,13 @@ export class MeasurePasses {
       valuePartition: sample,
       ...(dimension === 'tallies' && { groupPartition: sample }),
     });
+    const { tallyBytes, valueBytes, maxBytes, hasValues } = table;
     table.release();
-    const { tallyBytes, valueBytes, maxBytes, values } = table;
     // Groups leave half of the table for their values.
     const load =
       dimension === 'values'
         ? valueBytes / Math.max(1, maxBytes - tallyBytes)
-        : ((values === null ? 1 : 2) * tallyBytes) / maxBytes;
+        : ((hasValues ? 2 : 1) * tallyBytes) / maxBytes;
     return Math.min(sample.count, Math.max(2, Math.ceil((sample.count * load) / targetLoad)));
   }
 

@@ -10,8 +10,10 @@ import { createMemoryBusyError } from '../query/keys/memory-budget.ts';
 import { explainCaveats } from '../query/measure/caveats.ts';
 import type { MeasureRequest } from '../query/measure/group-ranking.ts';
 import { isDistinctCount } from '../query/measure/measure-plan.ts';
+import { TableOverflowError } from '../query/measure/measure-table.ts';
+import { explainTrap } from '../query/vector/kernel.ts';
+import { isOverflow, MeasurePasses, type MeasureReads } from './measure-passes.ts';
 import type { AggregationResult, Consistency } from './views/consistency.ts';
-import { isOverflow, MeasurePasses, type MeasureReads, TableOverflowError } from './measure-passes.ts';
 
 /**
  * Rejects with `bad-request` if a measure is invalid or the aggregation is too large, with `overloaded` if other queries
@@ -23,7 +25,9 @@ export const measureSpans = (
   request: MeasureRequest,
 ): Promise<AggregationResult<AggregateResponse>> =>
   runPasses(reads, consistency, request).catch((error: unknown) => {
-    throw error instanceof TableOverflowError ? explainOverflow(error, request, reads.progress !== undefined) : error;
+    throw error instanceof TableOverflowError
+      ? explainOverflow(error, request, reads.progress !== undefined)
+      : explainTrap(error);
   });
 
 /** Like `measureSpans`, for all groups of a hash partition. Resolves with null if the caller must divide the partition. */
@@ -33,7 +37,7 @@ export const measurePartition = (
   request: MeasureRequest & { readonly rowPartition: KeyPartition },
 ): Promise<AggregationResult<AggregateResponse> | null> =>
   runPasses(reads, consistency, request).catch((error: unknown) => {
-    if (!(error instanceof TableOverflowError)) throw error;
+    if (!(error instanceof TableOverflowError)) throw explainTrap(error);
     const { overflow, plan } = error;
     const isTooLarge = isOverflow(error, 'tallies') || isOverflow(error, 'values');
     if (!isTooLarge || overflow.isBusy === true || plan.keys.length === 0) throw explainOverflow(error, request, true);

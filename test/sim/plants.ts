@@ -1074,9 +1074,9 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a span in the first nanosecond of a minute is counted in the previous minute',
     from: 'rule S5',
     // The equivalent for whole minutes is in WebAssembly, and is covered by test/store/blocks/block-rollups.test.ts.
-    file: 'src/query/scan/segment-steps.ts',
-    find: 'const step = (offset / stepNs) | 0;',
-    replace: 'const step = ((offset - 1) / stepNs) | 0;',
+    file: 'src/query/vector/step-bounds.ts',
+    find: 'add(startNs > fromNs ? startNs : fromNs, step);',
+    replace: 'add(startNs > fromNs ? startNs + 1n : fromNs, step);',
     caughtBy: ['Q6'],
   },
   {
@@ -1084,8 +1084,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     name: 'a scan ignores duplicate marks',
     from: 'rule S7',
     file: scanSession,
-    find: 'findCopies(reader, segment.markedBlocks,',
-    replace: 'findCopies(reader, selectsCopies ? segment.markedBlocks : [],',
+    find: 'findCopies(reader, markedBlocks,',
+    replace: 'findCopies(reader, selectsCopies ? markedBlocks : [],',
     caughtBy: ['Q8'],
   },
   {

@@ -11,7 +11,7 @@ import { hasChangedInput } from './pipeline/relevance.ts';
 /** Every test depends on these files without referring to them. */
 const globalInputs = [
   /^(package(-lock)?\.json|vitest\.config\.ts)$/,
-  /^src\/store\/\w+\/wasm\//,
+  /^src\/\w+\/\w+\/wasm\//,
   /^test\/support\/(unit-setup|bundle-cli|seed-fast-check|extended-search-budgets)\.ts$/,
   /^test\/support\/(ui-loader|compare-bytes|record-cpu-time|response-validation)\.ts$/,
 ];

@@ -81,7 +81,7 @@ const rules: Readonly<Record<string, ImportRule>> = {
     packages: ['node:crypto', 'node:zlib', ...purePackages],
   },
   // Reads compiled WebAssembly, which is part of the program and not data.
-  'src/platform/web-assembly.ts': { allow: [], packages: ['node:fs'] },
+  'src/platform/web-assembly.ts': { allow: [], packages: ['node:crypto', 'node:fs'] },
   'src/platform/real': {
     allow: ['src/platform', 'src/common'],
     packages: ['node:*', 'level', 'classic-level', 'undici'],

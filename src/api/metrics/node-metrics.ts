@@ -3,10 +3,10 @@
  * repairs. Metric names are a compatibility contract: `uncopied` means unreplicated, and `hand_over` means leadership
  * transfer. See rules A5, E3, F4 and G3 in docs/protocol.md.
  */
+import { conflictSettings, leaderSettings, retentionSettings } from '../../common/safety-policy.ts';
 import { spaceLevels } from '../../platform/disk-space.ts';
 import { transferReasons } from '../../replication/transport/transport.ts';
 import type { StatusOptions } from '../api-options.ts';
-import { conflictSettings, leaderSettings, retentionSettings } from '../../common/safety-policy.ts';
 
 export const policyConflictMetric = 'quorate_policy_conflict';
 
@@ -204,6 +204,12 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, metric
         transferReasons.map((reason) => [reason, lastTransfer?.why === reason ? transferredAtMs / 1_000 : 0]),
       );
     },
+  );
+  metrics.registerLabeledCounter(
+    'path',
+    'quorate_scanned_spans_total',
+    'Total number of spans that queries have measured in `columns`, or have assembled `whole`, which is much slower. Cached results count toward neither.',
+    () => cluster.scannedSpans,
   );
   const listJobs = () => [...cluster.jobStatuses, archive.indexUpdater.job.status];
   // Prometheus reserves the label `job` for the scrape target.

@@ -6,16 +6,17 @@ import { nsPerMs } from '../../common/units.ts';
 import { computeMaxSeries } from '../../query/counts.ts';
 import { buildDurationCondition, narrowQuery } from '../../query/language/query-rewrites.ts';
 import type { MeasureRequest } from '../../query/measure/group-ranking.ts';
+import { encodeTable } from '../../query/measure/table-encoding.ts';
 import { measureSpans } from '../../service/measure-spans.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
+import { resolveMeasureSteps } from '../parameters/measure-steps.ts';
+import { expandNamedRange, resolveAggregationRange } from '../parameters/time-range.ts';
 import { noPrices } from '../prices/prices.ts';
-import { createRouter, type QueryParameters } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
+import { createRouter, type QueryParameters } from '../v1/route.ts';
 import { encodeCellTabulation } from './cell-tabulation.ts';
 import { setReadHeaders } from './freshness.ts';
 import { acceptsLines, serveLongQuery } from './long-query.ts';
-import { resolveMeasureSteps } from '../parameters/measure-steps.ts';
-import { expandNamedRange, resolveAggregationRange } from '../parameters/time-range.ts';
 
 export async function aggregateRoutes(
   server: FastifyInstance,
@@ -42,7 +43,9 @@ export async function aggregateRoutes(
       });
       setReadHeaders(headers, store.id, freshness);
       headers.headers({ 'content-type': 'application/msgpack' });
-      const table = await executor.run(result.table.encode(query.maxStateBytes)).finally(() => result.table.release());
+      const table = await executor
+        .run(encodeTable(result.table, query.maxStateBytes))
+        .finally(() => result.table.release());
       return encodeCellTabulation({ ...result, table, stepStartsMs: request.zonedSteps?.startsMs });
     });
   });

@@ -1,6 +1,6 @@
 /** The state of an aggregation, as a cell sends it to a gateway. Final percentiles and distinct counts cannot be merged. */
 import { Packr } from 'msgpackr';
-import type { EncodedMeasureTable } from '../../query/measure/measure-table.ts';
+import type { EncodedMeasureTable } from '../../query/measure/table-encoding.ts';
 import type { RetainedTabulation } from '../../service/statistics.ts';
 
 /** Its keys are part of the wire format. */

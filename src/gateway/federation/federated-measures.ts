@@ -6,6 +6,7 @@
 import { type CellTabulation, decodeCellTabulation } from '../../api/query/cell-tabulation.ts';
 import { routes } from '../../api/v1/routes.ts';
 import { badRequest, QuorateError } from '../../common/errors.ts';
+import { mergeGaps } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { formatMeasure } from '../../common/measures.ts';
 import type { Executor } from '../../platform/executor.ts';
@@ -24,10 +25,11 @@ import {
   planMeasures,
 } from '../../query/measure/measure-plan.ts';
 import { MeasureTable } from '../../query/measure/measure-table.ts';
+import { mergeEncodedTable } from '../../query/measure/table-encoding.ts';
 import { selectMeasuredRecords, tabulateSpans } from '../../query/measure/tabulate-spans.ts';
 import { getStepRange } from '../../query/scan/step-grid.ts';
-import { type AggregationResult, type Consistency, withFreshness } from '../../service/views/consistency.ts';
 import type { RetainedTabulation } from '../../service/statistics.ts';
+import { type AggregationResult, type Consistency, withFreshness } from '../../service/views/consistency.ts';
 import {
   CellFanOut,
   type CellParameters,
@@ -39,7 +41,6 @@ import {
 import type { FederatedSearchService } from './federated-searches.ts';
 import { countAtCellPrices } from './federated-usage.ts';
 import { withSplitRecordGaps } from './unjoined-traces.ts';
-import { mergeGaps } from '../../common/gaps.ts';
 
 export interface MeasureOptions extends FanOutOptions {
   readonly executor: Pick<Executor, 'run'>;
@@ -97,7 +98,7 @@ function mergeCellTables(
   query: MeasureQuery,
 ): Promise<AggregationResult<RetainedTabulation>> {
   const { traces, time, measures, by = [], stepMs = null, heatmap = null, selectedGroups } = query;
-  const table = new MeasureTable(planMeasures(query), memory);
+  const table = new MeasureTable(planMeasures(query), { memory });
   const { distinctState, groupPartition, rowPartition, valuePartition } = table.plan;
   const parameters = {
     q: formatQuery({ traces, lastMs: null }),
@@ -120,7 +121,7 @@ function mergeCellTables(
   return CellFanOut.run(options, consistency, async (fanOut) => {
     const cells: Omit<CellTabulation, 'table'>[] = [];
     for await (const [{ table: part, ...cell }, firstStep] of fetchTabulations(fanOut, parameters, query)) {
-      await options.executor.run(table.merge(part, firstStep));
+      await options.executor.run(mergeEncodedTable(table, part, firstStep));
       cells.push(cell);
     }
     const result = {

@@ -20,9 +20,8 @@ import { type RollupSteps, WholeHours } from '../scan/whole-hours.ts';
 import { getStartUpperBound, type TimeRangeNs } from '../time-range.ts';
 import { AggregateScan, type Coverage, type ScanRequest } from './aggregate-scan.ts';
 import { reserveGroups } from './aggregator-sink.ts';
-import { type Aggregator, type Group, needsSpans } from './aggregator.ts';
+import { createSummary, type Aggregator, type Group, needsSpans } from './aggregator.ts';
 import { RollupCopies } from './rollup-copies.ts';
-import { createSummary } from './tally-summarizer.ts';
 import { roundLongestNs } from './span-labels.ts';
 
 export interface RollupRequest extends ScanRequest {

@@ -4,14 +4,19 @@ import type { SpanFields } from '../../otlp/span-fields.ts';
 import { invariant } from '../../raft/invariant.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { addToCount } from '../counts.ts';
-import type { ColumnSink, ShiftedOutput } from '../scan/run-scan.ts';
-import type { SpanSink } from '../scan/span-scan.ts';
+import type { ColumnSink, ShiftedOutput } from '../scan/span-sink.ts';
+import type { SpanSink } from '../scan/span-sink.ts';
 import type { SpanVisitor } from '../scan/span-slice.ts';
 import { findGridStep, type StepGrid } from '../scan/step-grid.ts';
 import { visitSpanBatch } from '../tasks/span-batch.ts';
-import { type Aggregator, type Group, needsSpans } from './aggregator.ts';
-import { createSummary } from './tally-summarizer.ts';
-import { type ClassSummaries, summarizeTask, type SummaryParams, visitSummaries } from './summary-task.ts';
+import { createSummary, type Aggregator, type Group, needsSpans } from './aggregator.ts';
+import {
+  type ClassSummaries,
+  countClassSpans,
+  summarizeTask,
+  type SummaryParams,
+  visitSummaries,
+} from './summary-task.ts';
 
 /** Passes the groups of a batch to `Aggregator.reserve`. Equal groups can occur more than once. */
 export function reserveGroups(aggregator: Aggregator<unknown>, sizes: Iterable<readonly [Group, number]>): void {
@@ -69,13 +74,13 @@ export class AggregatorSink implements SpanSink {
     const aggregator = this.#aggregator;
     const groups: (Group | null)[] = [];
     yield* visitSpanBatch(output.classes, (scope, bytes, fields) => groups.push(this.#classify(scope, bytes, fields)));
-    if (aggregator.reserve !== undefined)
+    if (aggregator.reserve !== undefined) {
+      const sizes = countClassSpans(output);
       reserveGroups(
         aggregator,
-        groups.flatMap((group, spanClass) =>
-          group === null ? [] : [[group, output.sizes[spanClass] as number] as const],
-        ),
+        groups.flatMap((group, spanClass) => (group === null ? [] : [[group, sizes[spanClass] as number] as const])),
       );
+    }
     yield* visitSummaries(output, (spanClass, step, summary) => {
       const group = groups[spanClass] ?? null;
       if (group !== null) aggregator.add(group, firstStep + step, summary);

@@ -35,6 +35,22 @@ export interface SpanSummary extends DurationHistogram {
   readonly lastMs: number;
 }
 
+type MutableSummary = { -readonly [Field in keyof SpanSummary]: SpanSummary[Field] };
+
+const noBuckets = new Uint16Array(0);
+const noCounts = new Uint32Array(0);
+
+export const createSummary = (): MutableSummary => ({
+  count: 0,
+  longestNs: 0,
+  sumNs: Number.NaN,
+  shortestNs: Number.NaN,
+  firstMs: Number.NaN,
+  lastMs: Number.NaN,
+  buckets: noBuckets,
+  counts: noCounts,
+});
+
 /** What a summary holds besides the count. `entry-times` requires a projection, and excludes rollups and log records. */
 export type Measure = 'count' | 'durations' | 'entry-times';
 

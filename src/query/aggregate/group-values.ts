@@ -14,9 +14,12 @@ import {
   SpanFields,
   statusTag,
 } from '../../otlp/span-fields.ts';
-import { mergeProjections, type SpanProjection } from '../../store/segments/class-column.ts';
-import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { RollupLabels } from '../../store/blocks/rollups.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
+import { mergeProjections, type SpanProjection } from '../../store/segments/class-column.ts';
+import { decodeServiceName, decodeSpanName, decodeUtf8 } from '../filter/string-predicates.ts';
+import { replacementCharacter } from '../filter/summary-predicates.ts';
+import { getJoinedRecords } from '../joined-records.ts';
 import type { AgentKeyword } from '../language/agent-keywords.ts';
 import {
   getLastFallback,
@@ -27,9 +30,6 @@ import {
   maxGroupValueCharacters,
 } from '../language/group-key.ts';
 import { spanKinds, statuses } from '../language/keywords.ts';
-import { replacementCharacter } from '../filter/summary-predicates.ts';
-import { decodeServiceName, decodeSpanName, decodeUtf8 } from '../filter/string-predicates.ts';
-import { getJoinedRecords } from '../joined-records.ts';
 import { AttributeReader, type OwnerValues } from './attribute-reader.ts';
 import { labelScopeKeys } from './span-labels.ts';
 
@@ -58,7 +58,7 @@ export function createGroupValueReader(key: GroupKey, readRoot?: RootValueReader
   return new KeyReader(listKeyAttributes(key), createFallbackReader(getLastFallback(key), readRoot));
 }
 
-/** Whether a partial span lacks what the key reads. */
+/** Whether a partial span lacks what the key reads, because a span without its attributes has the value of its trace. */
 export function needsWholeSpans(key: GroupKey): boolean {
   const last = getLastFallback(key);
   return 'root' in last || ('property' in last && last.property === 'trace');

@@ -1,9 +1,7 @@
 /**
- * The worker's part of an aggregation. It summarizes the selected spans of several segments by class and time step, and
- * returns one partial span to represent each class. The aggregator itself stays on the main thread, where its cost
- * follows the number of classes instead of the number of spans.
+ * The worker's part of a statistic. It groups the selected spans by class and time step in a `GroupTable`, and returns
+ * one partial span to represent each class. The aggregator then maps the classes to the groups of its response.
  */
-import { HistogramAccumulator } from '../../common/duration-histogram.ts';
 import { decodeLatin1 } from '../../otlp/encoded-fields.ts';
 import { recordWriterKey } from '../../otlp/logs/record-event.ts';
 import { readTenant, readWriter } from '../../otlp/provenance.ts';
@@ -15,17 +13,18 @@ import {
 } from '../../otlp/span-fields.ts';
 import type { WaitingJob } from '../../platform/waiting-job.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
-import { type ClassColumn, defineClassColumn, type SpanProjection } from '../../store/segments/class-column.ts';
-import { durationColumn, entryColumn, readScopes } from '../../store/segments/columns.ts';
-import type { ColumnSpec } from '../../store/segments/segment.ts';
+import type { SpanProjection } from '../../store/segments/class-column.ts';
 import { decodeUtf8 } from '../filter/string-predicates.ts';
-import { readSegmentSteps } from '../scan/segment-steps.ts';
 import type { StepGrid } from '../scan/step-grid.ts';
-import { type ColumnCollector, defineColumnTask } from '../tasks/column-task.ts';
-import type { ColumnSelection } from '../tasks/selection.ts';
+import { defineColumnTask } from '../tasks/column-task.ts';
+import type { PartCollector, PartSelection } from '../tasks/part-collector.ts';
 import { type SpanBatch, SpanBatchWriter } from '../tasks/span-batch.ts';
-import type { Aggregator, SpanSummary } from './aggregator.ts';
-import { TallySummarizer, createSummary } from './tally-summarizer.ts';
+import { GroupTable } from '../vector/group-table.ts';
+import type { Kernel } from '../vector/kernel.ts';
+import { Fields } from '../vector/part.ts';
+import { ScopeClassifier } from '../vector/scope-classifier.ts';
+import { rejected } from '../vector/vector-constants.ts';
+import { type Aggregator, createSummary, type SpanSummary } from './aggregator.ts';
 
 export interface SummaryParams extends Pick<Aggregator<unknown>, 'measure' | 'scopeKeys'> {
   readonly projection: SpanProjection;
@@ -34,36 +33,14 @@ export interface SummaryParams extends Pick<Aggregator<unknown>, 'measure' | 'sc
 
 export interface ClassSummaries {
   readonly classes: SpanBatch;
-  /** Per class: its number of spans. */
-  readonly sizes: Float64Array;
-  /** `numbersPerTally` numbers for each class and step that has spans. */
-  readonly tallies: Float64Array;
-  /** The histograms of all tallies. */
-  readonly buckets: Uint16Array;
-  readonly counts: Uint32Array;
+  /** Streams of `writeSummaries` in vector/wasm/histograms.ts. The value of a row is the number of its class plus one. */
+  readonly chunks: readonly Float64Array[];
 }
 
-const numbersPerTally = 9;
+/** The positions of the numbers in the header of a summary. */
+const header = { value: 0, step: 1, spans: 2, sum: 3, min: 4, max: 5, bucketCount: 6, length: 7 };
 const workPerYield = 128;
-/** The approximate heap size of a tally or a class. */
-const objectBytes = 250;
-
-class Tally extends HistogramAccumulator {
-  count = 0;
-  sumNs = 0;
-  shortestNs = Infinity;
-  firstMs = Infinity;
-  lastMs = -Infinity;
-
-  addSummary(spans: SpanSummary): void {
-    this.add(spans);
-    this.count += spans.count;
-    this.sumNs += spans.sumNs;
-    this.shortestNs = Math.min(this.shortestNs, spans.shortestNs);
-    this.firstMs = Math.min(this.firstMs, spans.firstMs);
-    this.lastMs = Math.max(this.lastMs, spans.lastMs);
-  }
-}
+const rowsPerChunk = 512;
 
 /** Scopes are interned, so the tasks of a scan, and repeated scans, compute each signature once. */
 const lastSignatures = new WeakMap<BlockScope, { readonly keysId: string; readonly signature: string }>();
@@ -83,169 +60,122 @@ function computeScopeSignature(scope: BlockScope, keys: readonly string[]): stri
   ]);
 }
 
-class SummaryCollector implements ColumnCollector<ClassSummaries> {
-  readonly #params: SummaryParams;
-  readonly #keysId: string;
-  readonly #classColumn: ColumnSpec<ClassColumn>;
-  readonly #summarizer = new TallySummarizer();
-  readonly #summary = createSummary();
-  readonly #classes = new SpanBatchWriter();
-  /** By the signature of the scope, and then by partial span. */
-  readonly #classNumbers = new Map<string, Map<string, number>>();
-  /** Keyed by class number × number of steps + step. */
-  readonly #tallies = new Map<number, Tally>();
-  #classCount = 0;
+class SummaryCollector implements PartCollector<ClassSummaries> {
+  readonly #measure: SummaryParams['measure'];
+  readonly #fields: Fields;
+  readonly #classifier;
+  readonly #table: GroupTable;
+  /** Each scope that represents others, by the number that precedes a partial span in the dictionary. */
+  readonly #scopes: BlockScope[] = [];
+  readonly #scopeNumbers = new Map<string, number>();
 
-  constructor(params: SummaryParams) {
-    this.#params = params;
-    this.#keysId = JSON.stringify(params.scopeKeys);
-    this.#classColumn = defineClassColumn(params.projection);
+  constructor({ measure, projection, scopeKeys, grid }: SummaryParams, kernel: Kernel) {
+    const keysId = JSON.stringify(scopeKeys);
+    const numbers = measure === 'count' ? [] : [{ hasDistribution: measure === 'durations' }];
+    this.#measure = measure;
+    this.#fields = new Fields(projection);
+    this.#classifier = new ScopeClassifier((scope) => {
+      let last = lastSignatures.get(scope);
+      if (last?.keysId !== keysId) {
+        last = { keysId, signature: computeScopeSignature(scope, scopeKeys) };
+        lastSignatures.set(scope, last);
+      }
+      return { key: last.signature, scope };
+    });
+    this.#table = new GroupTable(kernel, { keyCount: 1, hasSteps: grid.count > 1, numbers, distinctCount: 0 });
   }
 
   get memoryBytes(): number {
-    return this.#classes.byteLength + objectBytes * this.#tallies.size;
+    return this.#table.rowBytes;
   }
 
-  *add({ reader, verdicts }: ColumnSelection): WaitingJob<void> {
-    const { grid, measure } = this.#params;
-    const steps = yield* readSegmentSteps(grid, reader);
-    if (steps === null) return;
-    const scopes = yield* readScopes(reader);
-    const classes = yield* reader.read(this.#classColumn);
-    const durations = measure === 'durations' ? yield* reader.read(durationColumn) : null;
-    const entries = measure === 'entry-times' ? yield* reader.read(entryColumn) : null;
-    const [tallies, summary] = [this.#summarizer, this.#summary];
-    const isWhole = typeof verdicts === 'number' && steps.write === null;
-    const needsTallies = steps.count > 1 || measure !== 'count';
-    if (!isWhole || needsTallies) {
-      tallies.begin(classes.slotCount);
-      if (steps.write === null) tallies.slotTallies.fill(0, 0, classes.slotCount);
-      else steps.write(tallies.slotTallies);
-      if (typeof verdicts !== 'number') tallies.applyVerdicts(verdicts);
-    }
-    const classSizes = isWhole ? classes.sizes : tallies.countClasses(classes.codes, classes.classCount);
-    const { groups, sizes, classGroups } = yield* this.#mergeClasses(scopes, classes, classSizes);
-    if (!needsTallies) {
-      for (const [position, group] of groups.entries()) {
-        summary.count = sizes[position] as number;
-        this.#addSummary(group, steps.first);
-      }
-      return;
-    }
-    tallies.assignTallies(classes.codes, classGroups, groups.length, steps.count);
-    if (measure !== 'count') tallies.sortSlots();
-    for (let tally = 0, tallyCount = 0; tally < tallies.sizes.length; tally += 1) {
-      if (tallies.sizes[tally] === 0) continue;
-      summary.count = tallies.sizes[tally] as number;
-      if (durations !== null) tallies.summarizeDurations(tally, durations, summary);
-      if (entries !== null) tallies.summarizeEntryTimes(tally, entries, summary);
-      this.#addSummary(groups[tallies.getGroup(tally)] as number, steps.first + tallies.getStep(tally));
-      tallyCount += 1;
-      if (tallyCount % workPerYield === 0) yield;
-    }
-  }
-
-  /**
-   * Maps the segment's classes that have a selected span to the task's classes, which `groups` lists. `classGroups` has
-   * the position of each in that list, or -1.
-   */
-  *#mergeClasses(
-    scopes: readonly BlockScope[],
-    { scopeNumbers, spans, offsets }: ClassColumn,
-    classSizes: Uint32Array,
-  ) {
-    const [groups, sizes]: [number[], number[]] = [[], []];
-    const [positions, tables] = [new Map<number, number>(), [] as Map<string, number>[]];
-    const classGroups = new Int32Array(classSizes.length).fill(-1);
-    for (let spanClass = 0; spanClass < classSizes.length; spanClass += 1) {
-      if (spanClass % workPerYield === workPerYield - 1) yield;
-      if (classSizes[spanClass] === 0) continue;
-      const scopeNumber = scopeNumbers[spanClass] as number;
-      const scope = scopes[scopeNumber] as BlockScope;
-      const table = (tables[scopeNumber] ??= this.#getClassNumbers(scope));
-      const start = offsets[spanClass] as number;
-      const end = offsets[spanClass + 1] as number;
-      const key = start === end ? '' : spans.toString('latin1', start, end);
-      let group = table.get(key);
-      if (group === undefined) {
-        table.set(key, (group = this.#classes.add(scope, spans, start, end)));
-        this.#classCount += 1;
-      }
-      let position = positions.get(group);
-      if (position === undefined) positions.set(group, (position = groups.push(group) - 1));
-      sizes[position] = (sizes[position] ?? 0) + (classSizes[spanClass] as number);
-      classGroups[spanClass] = position;
-    }
-    return { groups, sizes, classGroups };
-  }
-
-  #getClassNumbers(scope: BlockScope): Map<string, number> {
-    let last = lastSignatures.get(scope);
-    if (last?.keysId !== this.#keysId) {
-      last = { keysId: this.#keysId, signature: computeScopeSignature(scope, this.#params.scopeKeys) };
-      lastSignatures.set(scope, last);
-    }
-    let table = this.#classNumbers.get(last.signature);
-    if (table === undefined) this.#classNumbers.set(last.signature, (table = new Map<string, number>()));
-    return table;
-  }
-
-  #addSummary(spanClass: number, step: number): void {
-    const key = spanClass * this.#params.grid.count + step;
-    let tally = this.#tallies.get(key);
-    if (tally === undefined) this.#tallies.set(key, (tally = new Tally()));
-    tally.addSummary(this.#summary);
+  *add({ part, mask, steps }: PartSelection): WaitingJob<void> {
+    const { kernel, slotCount } = part;
+    const { op } = kernel;
+    const table = this.#table;
+    const classes = yield* part.readClasses(this.#fields, yield* this.#classifier.classify(part));
+    const scopeNumbers = classes.scopes.map(({ key, scope }) => {
+      const number = this.#scopeNumbers.get(key) ?? this.#scopes.push(scope) - 1;
+      this.#scopeNumbers.set(key, number);
+      return number;
+    });
+    const { codes, used } = classes.select(mask);
+    const values = op.numberClasses(classes.address, used, kernel.putVector(scopeNumbers), table.getDictionary(0));
+    const rows = table.addRows(slotCount, mask, [op.gather(codes, slotCount, values, rejected)], steps);
+    op.countSlots(table.address, rows, slotCount, false);
+    if (this.#measure === 'count') return;
+    const amounts =
+      this.#measure === 'durations'
+        ? yield* part.readDurations()
+        : op.gatherDoubles(yield* part.readEntries(), slotCount, yield* part.readEntryTimes());
+    op.addAmounts(table.address, 0, rows, amounts, slotCount);
   }
 
   *finish(): WaitingJob<ClassSummaries> {
-    const stepCount = this.#params.grid.count;
-    const bucketCount = this.#tallies.values().reduce((sum, tally) => sum + tally.buckets.length, 0);
-    const [sizes, tallies] = [
-      new Float64Array(this.#classCount),
-      new Float64Array(numbersPerTally * this.#tallies.size),
-    ];
-    const [buckets, counts] = [new Uint16Array(bucketCount), new Uint32Array(bucketCount)];
-    let [tallyCount, bucketEnd] = [0, 0];
-    for (const [key, tally] of this.#tallies) {
-      const spanClass = Math.floor(key / stepCount);
-      const { count, sumNs, shortestNs, longestNs, firstMs, lastMs } = tally;
-      sizes[spanClass] = (sizes[spanClass] as number) + count;
-      buckets.set(tally.buckets, bucketEnd);
-      counts.set(tally.counts, bucketEnd);
-      bucketEnd += tally.buckets.length;
-      const numbers = [spanClass, key % stepCount, count, sumNs, shortestNs, longestNs, firstMs, lastMs, bucketEnd];
-      tallies.set(numbers, numbersPerTally * tallyCount);
-      tallyCount += 1;
-      if (tallyCount % workPerYield === 0) yield;
+    const { kernel, address, rowCount } = this.#table;
+    const dictionary = this.#table.getDictionary(0);
+    const classes = new SpanBatchWriter();
+    for (let value = 1; value < kernel.op.countKeys(dictionary); value += 1) {
+      const key = kernel.getKey(dictionary, value);
+      classes.add(this.#scopes[key.readInt32LE(0)] as BlockScope, key, 4, key.length);
+      if (value % workPerYield === 0) yield;
     }
-    return { classes: this.#classes.finish(), sizes, tallies, buckets, counts };
+    const chunks: Float64Array[] = [];
+    for (let start = 0; start < rowCount; start += rowsPerChunk) {
+      const mark = kernel.op.markScratch();
+      const stream = kernel.op.writeSummaries(address, start, Math.min(rowCount, start + rowsPerChunk));
+      chunks.push(new Float64Array(kernel.copyStream(stream).bytes.buffer));
+      kernel.op.releaseScratch(mark);
+      yield;
+    }
+    return { classes: classes.finish(), chunks };
   }
 }
 
-export const summarizeTask = defineColumnTask('summarize', (params: SummaryParams) => new SummaryCollector(params), {
-  isCached: true,
-});
+export const summarizeTask = defineColumnTask(
+  'summarize',
+  (params: SummaryParams, kernel) => new SummaryCollector(params, kernel),
+  { isCached: true },
+);
+
+/** Returns the number of spans in each class. */
+export function countClassSpans({ classes, chunks }: ClassSummaries): Float64Array {
+  const sizes = new Float64Array(classes.spans.length / 3);
+  for (const chunk of chunks)
+    for (
+      let offset = 0;
+      offset < chunk.length;
+      offset += header.length + 2 * (chunk[offset + header.bucketCount] as number)
+    ) {
+      const spanClass = (chunk[offset + header.value] as number) - 1;
+      sizes[spanClass] = (sizes[spanClass] as number) + (chunk[offset + header.spans] as number);
+    }
+  return sizes;
+}
 
 /** The summary is valid only during the call. */
 export function* visitSummaries(
-  { tallies, buckets, counts }: ClassSummaries,
+  { chunks }: ClassSummaries,
   visit: (spanClass: number, step: number, summary: SpanSummary) => void,
 ): Generator<void, void, void> {
   const summary = createSummary();
-  for (let offset = 0, bucketStart = 0; offset < tallies.length; offset += numbersPerTally) {
-    summary.count = tallies[offset + 2] as number;
-    summary.sumNs = tallies[offset + 3] as number;
-    summary.shortestNs = tallies[offset + 4] as number;
-    summary.longestNs = tallies[offset + 5] as number;
-    summary.firstMs = tallies[offset + 6] as number;
-    summary.lastMs = tallies[offset + 7] as number;
-    const bucketEnd = tallies[offset + 8] as number;
-    if (buckets.length > 0) {
-      summary.buckets = buckets.subarray(bucketStart, bucketEnd);
-      summary.counts = counts.subarray(bucketStart, bucketEnd);
+  let count = 0;
+  for (const chunk of chunks)
+    for (let offset = 0; offset < chunk.length;) {
+      const bucketCount = chunk[offset + header.bucketCount] as number;
+      const bucketStart = offset + header.length;
+      summary.count = chunk[offset + header.spans] as number;
+      summary.sumNs = chunk[offset + header.sum] as number;
+      // The amount is either the duration or the time of the entry.
+      summary.shortestNs = summary.firstMs = chunk[offset + header.min] as number;
+      summary.longestNs = summary.lastMs = chunk[offset + header.max] as number;
+      if (bucketCount > 0) {
+        summary.buckets = chunk.subarray(bucketStart, bucketStart + bucketCount);
+        summary.counts = chunk.subarray(bucketStart + bucketCount, bucketStart + 2 * bucketCount);
+      }
+      visit((chunk[offset + header.value] as number) - 1, chunk[offset + header.step] as number, summary);
+      offset = bucketStart + 2 * bucketCount;
+      count += 1;
+      if (count % workPerYield === 0) yield;
     }
-    bucketStart = bucketEnd;
-    visit(tallies[offset] as number, tallies[offset + 1] as number, summary);
-    if ((offset / numbersPerTally) % workPerYield === workPerYield - 1) yield;
-  }
 }

@@ -6,8 +6,7 @@
 import { waitFor } from '../../platform/waiting-job.ts';
 import { type Fingerprint, FingerprintTable } from '../../store/blocks/fingerprint.ts';
 import { traceColumn } from '../../store/segments/columns.ts';
-import type { ScanTask } from '../tasks/scan-protocol.ts';
-import { ScanSession } from '../tasks/scan-session.ts';
+import { defineScanTask } from '../tasks/scan-session.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { Visibility } from '../visibility.ts';
 import type { SampledCallGraph } from './call-graph-sampler.ts';
@@ -22,11 +21,10 @@ const minSpansPerJoin = 16_384;
 const abandoned = { kind: 'abandoned' } as const;
 
 /** Counts the spans that start in the given range. */
-export const callGraphTask: ScanTask<TimeRangeNs, SampledCallGraph> = {
-  name: 'call-graph',
-  *run(input, context) {
+export const callGraphTask = defineScanTask<TimeRangeNs, SampledCallGraph>(
+  'call-graph',
+  function* (session, input, host) {
     const { spec, segments, params: time } = input;
-    const session = new ScanSession(input, context);
     const traces = new FingerprintTable();
     // A fingerprint collision is harmless: it only delays a trace's join until the other trace's last segment.
     const lastSegments: number[] = [];
@@ -46,7 +44,7 @@ export const callGraphTask: ScanTask<TimeRangeNs, SampledCallGraph> = {
       yield* session.visit(position, (selection) => builder.addSelection(selection));
       if (builder.waitingSpanCount >= nextJoinSpanCount) {
         yield* builder.join(position);
-        const isBehind = yield* waitFor(context.host.isBehind((position + 1) / segments.length));
+        const isBehind = yield* waitFor(host.isBehind((position + 1) / segments.length));
         if (isBehind || builder.waitingSpanCount > maxWaitingSpans) return abandoned;
         nextJoinSpanCount = Math.max(minSpansPerJoin, 2 * builder.waitingSpanCount);
       }
@@ -57,4 +55,4 @@ export const callGraphTask: ScanTask<TimeRangeNs, SampledCallGraph> = {
     // An exact scan is reported as a sample of all spans.
     return session.finish({ ...builder.result(), sample: { spans: spanCount, of: spanCount }, firstMs });
   },
-};
+);

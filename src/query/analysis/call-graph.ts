@@ -5,6 +5,7 @@
  * - Backends: the services that handled the calls to each address. The total for an address comes from rollups instead
  *   (service-map-builder.ts).
  */
+import type { MapEdge, MapNode } from '../../common/api-types.ts';
 import { toCoarseBucket } from '../../common/duration-buckets.ts';
 import {
   HistogramAccumulator,
@@ -12,37 +13,36 @@ import {
   toSingleValueHistogram,
   mergeDurations,
 } from '../../common/duration-histogram.ts';
-import type { MapEdge, MapNode } from '../../common/api-types.ts';
 import { addressKeys, canHavePeerAddress } from '../../otlp/address-keys.ts';
+import { spanIdBytes, spanKind, statusCode as statusCodes, traceIdBytes } from '../../otlp/constants.ts';
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { readPeerAddress } from '../../otlp/peer-address.ts';
-import { spanIdBytes, spanKind, statusCode as statusCodes, traceIdBytes } from '../../otlp/constants.ts';
+import { readTenant } from '../../otlp/provenance.ts';
 import { type AttributeRanges, kindTag, SpanFields, statusTag } from '../../otlp/span-fields.ts';
 import type { WaitingJob } from '../../platform/waiting-job.ts';
 import { getCanonicalType, valueTypes } from '../../store/blocks/canonical-value.ts';
 import { computeFingerprintAt, type Fingerprint } from '../../store/blocks/fingerprint.ts';
 import { type BlockScope, getScope } from '../../store/blocks/scope-table.ts';
-import type { Pack } from '../../store/packs/pack.ts';
 import { PackedBlock, type RowRange } from '../../store/packs/packed-block.ts';
+import type { Pack } from '../../store/packs/pack.ts';
 import { toDataView } from '../../store/record.ts';
 import { type ClassColumn, defineClassColumn } from '../../store/segments/class-column.ts';
-import { readScopes } from '../../store/segments/columns.ts';
+import { scopeColumn } from '../../store/segments/columns.ts';
 import { addCounts } from '../aggregate/merge.ts';
 import { addToBucket } from '../counts.ts';
-import { ClassEvaluator } from '../filter/class-evaluator.ts';
-import { no } from '../filter/slot-verdicts.ts';
 import { hasBytesAt, decodeUtf8Range, decodeUtf8, decodeServiceName } from '../filter/string-predicates.ts';
 import { spanKinds } from '../language/keywords.ts';
 import type { OpenBlock } from '../scan/block-cache.ts';
 import type { BlockRole } from '../scan/block-runs.ts';
 import { type StoredSpan, visitSelectedTraces } from '../scan/block-spans.ts';
-import type { Selection } from '../tasks/selection.ts';
 import { type SpanSlice, visitEachSpan } from '../scan/span-slice.ts';
+import type { Selection } from '../tasks/selection.ts';
 import type { TimeRangeNs } from '../time-range.ts';
+import { no } from '../vector/vector-constants.ts';
 import type { Visibility } from '../visibility.ts';
+import { ClassEvaluator } from './class-evaluator.ts';
 import { type JoinRole, type JoinVisitor, SpanJoin } from './span-join.ts';
 import type { SampledSeries, SampledSpans, SpanWeights } from './span-weights.ts';
-import { readTenant } from '../../otlp/provenance.ts';
 
 export type CallMetrics = Pick<MapEdge, 'about' | 'calls' | 'errors' | 'durations' | 'fineDurations'>;
 
@@ -206,7 +206,7 @@ export class CallGraphBuilder {
   /** Adds the selected spans of a segment, without assembling them. `selection` must hide the invisible ones. */
   *addSelection({ reader, blocks, verdicts }: Selection): WaitingJob<void> {
     const pack = yield* reader.openPack();
-    const [scopes, classes] = [yield* readScopes(reader), yield* reader.read(roleColumn)];
+    const [scopes, classes] = [(yield* reader.read(scopeColumn)).scopes, yield* reader.read(roleColumn)];
     const addRows = this.#createRowAdder(pack, { scopes, classes, verdicts });
     let rowCount = 0;
     for (const index of blocks) {

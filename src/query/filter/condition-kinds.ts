@@ -3,11 +3,14 @@
  * and how it matches a stored span or the columns of a segment. format-query.ts, pruning.ts and span-matcher.ts handle the
  * boolean operators.
  */
+import { defaultTenant } from '../../common/tenants.ts';
 import { addressKeys, canHavePeerAddress } from '../../otlp/address-keys.ts';
+import { containsMessageText } from '../../otlp/agents/message-search.ts';
 import { eventNameKey } from '../../otlp/constants.ts';
 import { readPeerAddress } from '../../otlp/peer-address.ts';
-import { containsMessageText } from '../../otlp/agents/message-search.ts';
+import { readTenant, readWriter, readRedactionStamp } from '../../otlp/provenance.ts';
 import { decodeResourceAndScope, decodeSpanMessage } from '../../otlp/read-trace.ts';
+import { matchesStamp } from '../../otlp/redaction/redaction-stamp.ts';
 import { resourceSpans, scopeSpans, span } from '../../otlp/schema.ts';
 import {
   type AttributeRanges,
@@ -19,11 +22,13 @@ import {
 } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { SpanProjection } from '../../store/segments/class-column.ts';
-import { AttributeMatcher } from './attribute-matcher.ts';
 import { formatAttributeTest, formatQueryDuration, formatStringTest } from '../language/format-value.ts';
+import { spanKinds, statuses } from '../language/keywords.ts';
 import { compilePattern } from '../language/pattern.ts';
 import type { LeafCondition, StringTest, ValueTest } from '../language/query.ts';
-import { spanKinds, statuses } from '../language/keywords.ts';
+import { AttributeMatcher } from './attribute-matcher.ts';
+import { FullTextMatcher } from './full-text-matcher.ts';
+import { compileStringTest, hasBytesAt } from './string-predicates.ts';
 import {
   type SeriesPredicate,
   compareCode,
@@ -37,12 +42,7 @@ import {
   type SummaryPredicate,
   yes,
 } from './summary-predicates.ts';
-import { compileStringTest, hasBytesAt } from './string-predicates.ts';
 import { isNumericPrefix, applyComparison, canEqualNonString } from './value-predicates.ts';
-import { FullTextMatcher } from './full-text-matcher.ts';
-import { defaultTenant } from '../../common/tenants.ts';
-import { readTenant, readWriter, readRedactionStamp } from '../../otlp/provenance.ts';
-import { matchesStamp } from '../../otlp/redaction/redaction-stamp.ts';
 
 interface ConditionHandler {
   /** Formats the condition in query syntax. */
@@ -50,7 +50,7 @@ interface ConditionHandler {
   /** Also adds to `shards` the shards of the attribute value Bloom filter that the predicate needs. */
   readonly compileForSummary: (shards: Set<number>) => SummaryPredicate;
   readonly compileForSpan: () => ScopePredicate;
-  /** The fields that decide the condition together with the scope. Null if segment-selector.ts needs other columns. */
+  /** The fields that decide the condition together with the scope. Null if vector/selector.ts needs other columns. */
   readonly projection: SpanProjection | null;
   /** The relative cost of testing a span: 0 compares a number, 1 a string, and 2 iterates over the attributes. */
   readonly cost: 0 | 1 | 2;

@@ -37,7 +37,13 @@ export function toStoredRecordCondition(condition: SpanCondition): SpanCondition
       ? condition
       : { ...condition, operands: toStoredRecordCondition(condition.operands) };
   if (isPlaceholderTest(condition)) return everyRecord;
-  const alternatives = [readsRecordScope(condition) ? matchRegardlessOfContent(condition) : condition];
+  const own = readsRecordScope(condition) ? matchRegardlessOfContent(condition) : condition;
+  return combineOperands('or', [own, ...listDerivedRecordTests(condition)]);
+}
+
+/** Lists the other ways in which a record can meet a test: through an entry of its body, or through its severity. */
+export function listDerivedRecordTests(condition: SpanCondition): SpanCondition[] {
+  const alternatives: SpanCondition[] = [];
   if (condition.kind === 'attribute' && condition.key !== null && condition.key !== bodyKey)
     alternatives.push({ kind: 'attribute', key: bodyKey, entry: condition.key, test: condition.test });
   if (condition.kind === 'attribute' || condition.kind === 'text') {
@@ -47,5 +53,5 @@ export function toStoredRecordCondition(condition: SpanCondition): SpanCondition
       .map(({ severityNumber }): SpanCondition => ({ kind: 'span-kind', value: severityNumber }));
     if (operands.length > 0) alternatives.push(matchRegardlessOfContent({ kind: 'or', operands }));
   }
-  return combineOperands('or', alternatives);
+  return alternatives;
 }

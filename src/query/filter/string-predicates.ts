@@ -16,13 +16,21 @@ export function compileStringTest(test: StringTest): StringPredicate {
     : (bytes, start, end) => end - start >= expected.length && hasBytesAt(expected, bytes, start);
 }
 
+/** A *literal* pattern matches exactly the strings that contain its required substring. */
+export function describePattern(pattern: string): {
+  readonly requiredSubstring: Buffer | null;
+  readonly isLiteral: boolean;
+} {
+  const { requiredSubstring } = compilePattern(pattern);
+  return { requiredSubstring, isLiteral: /^[\w /-]+$/.test(pattern) && requiredSubstring?.toString() === pattern };
+}
+
 function compilePatternTest({ pattern, prefixLimit }: PatternTest): StringPredicate {
   const compiled = compilePattern(pattern);
-  const { requiredSubstring } = compiled;
+  const { requiredSubstring, isLiteral } = describePattern(pattern);
   const maxBytes = prefixLimit === undefined ? Infinity : compiled.maxBytes * prefixLimit.workFactor;
   // These assertions can match at the truncation point although they do not match in the whole string.
   const dependsOnEnd = /\$|\\[zbB]/.test(pattern);
-  const isLiteral = /^[\w /-]+$/.test(pattern) && requiredSubstring?.toString() === pattern;
   return (bytes, start, end) => {
     // Search the whole string for the required substring, ignoring `maxBytes`. A string that lacks it is then a
     // definite mismatch that never reaches `onUndecided`, so scans can skip it without changing the result.

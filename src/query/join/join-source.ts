@@ -15,7 +15,11 @@ export interface TraceBatch {
   readonly timesNs: Float64Array;
 }
 
+export type RowVisitor = (row: number, firstNs: number, lastNs: number) => void;
+
 export interface TraceSink {
+  /** A search among this set may report the rows of its traces instead of their IDs, which saves looking them up. */
+  readonly byRow?: { readonly set: TraceIdSet; readonly visit: RowVisitor };
   /** A search stops once this is true. */
   readonly isFull: boolean;
   /** The number of distinct traces that fit. */

@@ -7,21 +7,22 @@
  */
 import { KiB } from '../../common/units.ts';
 import { runWaitingJob, type WaitingJob, waitFor } from '../../platform/waiting-job.ts';
+import type { LogIndex } from '../../raft/types.ts';
 import { emptyTimeRange } from '../../store/blocks/block-summary.ts';
 import { hasIndexInRange } from '../../store/log/sorted-indexes.ts';
 import type { EntryRange } from '../../store/packs/pack-format.ts';
 import { raftLogName } from '../../store/segments/segment-cache.ts';
-import type { LogIndex } from '../../raft/types.ts';
 import { sumCounts } from '../counts.ts';
 import { splitByTraceIds } from '../language/trace-id-conditions.ts';
 import type { ReadView, ScanWindow } from '../read-view.ts';
 import { OpenBlockCache } from '../scan/block-cache.ts';
 import type { CandidateBlock } from '../scan/candidate-blocks.ts';
 import { listRecordWindows } from '../scan/record-windows.ts';
-import type { ColumnSink } from '../scan/run-scan.ts';
 import { runScanLoop } from '../scan/scan-loop.ts';
-import { SpanScan, type SpanSink } from '../scan/span-scan.ts';
-import { toSingleStepGrid } from '../scan/step-grid.ts';
+import { SpanScan } from '../scan/span-scan.ts';
+import type { ColumnSink } from '../scan/span-sink.ts';
+import type { SpanSink } from '../scan/span-sink.ts';
+import { type StepGrid, toSingleStepGrid } from '../scan/step-grid.ts';
 import { readTraceSpans } from '../scan/trace-spans.ts';
 import { type SpanBatch, SpanBatchWriter } from '../tasks/span-batch.ts';
 import type { TraceIdSet } from '../tasks/trace-id-set.ts';
@@ -35,7 +36,7 @@ import type {
   TraceSink,
   WholeTrace,
 } from './join-source.ts';
-import { TraceBatchWriter, traceIdsTask } from './trace-ids-task.ts';
+import { TraceBatchWriter, traceIdsTask, type TraceRowParams, traceRowsTask } from './trace-ids-task.ts';
 import { createRowSink, rowsPerYield, toTraceIdSet } from './trace-table.ts';
 
 export interface LocalSourceOptions {
@@ -73,12 +74,16 @@ export class LocalJoinSource implements JoinSource {
       yield* sink.add(batch);
       yield* foundRows?.add(batch) ?? [];
     }
-    const columns: ColumnSink<typeof params, TraceBatch> = {
-      task: traceIdsTask,
-      params,
-      needsPacks: times === 'extent',
-      merge: ({ output }) => merge(output),
-    };
+    const { byRow } = sink;
+    const returnsRows = byRow !== undefined && byRow.set === among && times === undefined && partition === undefined;
+    const columns: ColumnSink = returnsRows
+      ? createRowColumns(params.grid, byRow, isFound)
+      : ({
+          task: traceIdsTask,
+          params,
+          needsPacks: times === 'extent',
+          merge: ({ output }) => merge(output),
+        } satisfies ColumnSink<typeof params, TraceBatch>);
     const scan = new WindowScan(this.#view, { ...request, among }, this.#options, {
       columns,
       addSpan: (_, bytes, { traceIdOffset, startNs, durationNs }) =>
@@ -114,6 +119,24 @@ export class LocalJoinSource implements JoinSource {
     return { ...end, spans: (end.state === 'complete' ? writer : new SpanBatchWriter()).finish() };
   }
 }
+
+const createRowColumns = (
+  grid: StepGrid,
+  { set, visit }: NonNullable<TraceSink['byRow']>,
+  isFound: Uint8Array,
+): ColumnSink<TraceRowParams, readonly Int32Array[]> => ({
+  task: traceRowsTask,
+  params: { grid, among: set },
+  *merge({ output }) {
+    for (const rows of output) {
+      for (let position = 0; position < rows.length; position += 1) {
+        isFound[rows[position] as number] = 1;
+        visit(rows[position] as number, 0, 0);
+      }
+      yield;
+    }
+  },
+});
 
 interface WindowSink extends SpanSink {
   /** Called after each wave. */

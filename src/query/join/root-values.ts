@@ -12,6 +12,9 @@ import { createGroupValueReader, type RootValueReader, type SpanGroupValues } fr
 import { formatGroupKey, type GroupKey, selectKeyRecords } from '../language/group-key.ts';
 import type { SpanCondition } from '../language/query.ts';
 import { type SpanSlice, type SpanVisitor, visitEachSpan } from '../scan/span-slice.ts';
+import { findTraceRow } from '../tasks/trace-id-set.ts';
+import { decodeKeyValues } from '../vector/key-values.ts';
+import type { SharedRoots } from '../vector/trace-values.ts';
 
 export const foreignRootWarning =
   'Some spans take their root keys from a root span in another tenant, which may only share their trace ID: query one tenant at a time.';
@@ -19,6 +22,10 @@ export const foreignRootWarning =
 interface RootObserver {
   /** Called with the position of a key, and the scope of each root span that has it. */
   readonly onValue?: (position: number, scope: BlockScope) => void;
+  /** Per key: the key of the query that a caveat about its hashing names. */
+  readonly namedKeys?: readonly GroupKey[];
+  /** Replaces `onValue` for the roots that are read from columns. */
+  readonly onCaveat?: (caveat: string) => void;
   /** Called when `read` uses the root of another tenant. */
   readonly onForeignRoot?: () => void;
 }
@@ -36,20 +43,52 @@ const readTraceId = (bytes: Buffer, { traceIdOffset }: SpanFields): string =>
 const isEarlier = (a: RootSpan, b: RootSpan): boolean =>
   a.startNs === b.startNs ? JSON.stringify(a.values) < JSON.stringify(b.values) : a.startNs < b.startNs;
 
+/** Reads the roots of the traces that have exactly one. `keys` are those of the values. */
+export function createSharedRootReader(
+  roots: SharedRoots,
+  keys: readonly GroupKey[],
+  onForeignRoot?: () => void,
+): RootValueReader {
+  const names = keys.map(formatGroupKey);
+  const values = Buffer.from(roots.bytes.buffer);
+  const readValue = (offset: number): SpanGroupValues =>
+    offset < 0 ? null : decodeKeyValues(values.subarray(offset + 4, offset + 4 + values.readInt32LE(offset)));
+  return (key, scope, bytes, { traceIdOffset }) => {
+    const row = findTraceRow(roots.traceIds, bytes, traceIdOffset);
+    const tenant = readValue(roots.tenantOffsets[row] ?? -1);
+    if (tenant !== null && tenant[0] !== readTenant(scope)) onForeignRoot?.();
+    return readValue(roots.offsets[names.indexOf(formatGroupKey(key))]?.[row] ?? -1);
+  };
+}
+
 export class RootValues {
+  readonly keys: readonly GroupKey[];
+  readonly observer: RootObserver;
   /** Selects the log records that can give a root span a value. */
   readonly records: SpanCondition | undefined;
   readonly #names: readonly string[];
   readonly #readers;
-  readonly #observer: RootObserver;
   /** Per trace: the earliest root of each tenant. */
   readonly #roots = new Map<string, readonly RootSpan[]>();
+  #shared: { readonly roots: SharedRoots; readonly read: RootValueReader } | null = null;
 
   constructor(keys: readonly GroupKey[], observer: RootObserver = {}) {
+    this.keys = keys;
     this.records = selectKeyRecords(keys);
     this.#names = keys.map(formatGroupKey);
     this.#readers = keys.map((key) => createGroupValueReader(key));
-    this.#observer = observer;
+    this.observer = observer;
+  }
+
+  /** The known roots, if workers can read them. */
+  get shared(): SharedRoots | null {
+    return this.#shared?.roots ?? null;
+  }
+
+  /** Replaces the known traces. */
+  useShared(roots: SharedRoots): void {
+    this.clear();
+    this.#shared = { roots, read: createSharedRootReader(roots, this.keys, this.observer.onForeignRoot) };
   }
 
   /** Ignores spans that are not roots. */
@@ -63,7 +102,7 @@ export class RootValues {
     const values = this.#readers.map((reader) => reader.read(scope, bytes, fields));
     const root = { tenant, startNs, values };
     if (known !== undefined && !isEarlier(root, known)) return;
-    for (const [position, texts] of values.entries()) if (texts !== null) this.#observer.onValue?.(position, scope);
+    for (const [position, texts] of values.entries()) if (texts !== null) this.observer.onValue?.(position, scope);
     this.#roots.set(traceId, [...roots.filter((other) => other !== known), root]);
   };
 
@@ -79,15 +118,17 @@ export class RootValues {
   }
 
   readonly read: RootValueReader = (key, scope, bytes, fields) => {
+    if (this.#shared !== null) return this.#shared.read(key, scope, bytes, fields);
     const roots = this.#roots.get(readTraceId(bytes, fields));
     if (roots === undefined) return null;
     const tenant = readTenant(scope);
     const root = roots.find((own) => own.tenant === tenant) ?? roots.reduce((a, b) => (isEarlier(b, a) ? b : a));
-    if (root.tenant !== tenant) this.#observer.onForeignRoot?.();
+    if (root.tenant !== tenant) this.observer.onForeignRoot?.();
     return root.values[this.#names.indexOf(formatGroupKey(key))] ?? null;
   };
 
   clear(): void {
     this.#roots.clear();
+    this.#shared = null;
   }
 }

@@ -1,13 +1,17 @@
 /** Visits the spans that an aggregation measures if its query or its keys depend on other spans of their traces. */
 import { type Gap, mergeGaps } from '../../common/gaps.ts';
-import { nsPerMinute } from '../../common/units.ts';
+import { nsPerMinute, nsPerSecond } from '../../common/units.ts';
 import { mergeProgress } from '../aggregate/merge.ts';
 import { TraceSpanFeeder } from '../aggregate/trace-span-feeder.ts';
 import { reportOmittedRecords } from '../joined-records.ts';
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import type { ReadView } from '../read-view.ts';
-import { type ScanEnd, scanSpans, type SpanSelection, type SpanSink } from '../scan/span-scan.ts';
-import { allTime, intersectTimeRanges } from '../time-range.ts';
+import { type ScanEnd, scanSpans, type SpanSelection } from '../scan/span-scan.ts';
+import type { SpanSink } from '../scan/span-sink.ts';
+import { toSingleStepGrid } from '../scan/step-grid.ts';
+import { TraceValueSink } from '../scan/trace-value-sink.ts';
+import { allTime, intersectTimeRanges, type TimeRangeNs } from '../time-range.ts';
+import { noTraceValue } from '../vector/vector-constants.ts';
 import { visitRemoteSpans } from './remote-spans.ts';
 import type { RootValues } from './root-values.ts';
 import { type JoinEnd, type JoinRequest, type JoinVisitor, joinTraces } from './trace-join.ts';
@@ -47,7 +51,7 @@ export async function scanMatchingSpans(
     const selection = { condition, visitedRecords, time };
     if (source !== undefined) return visitRemoteSpans({ ...selection, table, rows }, view, source, sink.addSpan);
     const matches = {
-      time: intersectTimeRanges(time, table.getTimeRange(rows)),
+      time: intersectTimeRanges(time, widenToSeconds(table.getTimeRange(rows))),
       traces: { mode: 'only', traceIds: await view.executor.run(table.selectIds(rows)) },
     } as const;
     scans.push(await scanSpans({ ...selection, ...matches, isDistinct: true }, view, sink, isDone));
@@ -71,6 +75,18 @@ export async function scanMatchingSpans(
     return Uint32Array.from(returned);
   }
 
+  /** Most traces have one root, whose values workers can read and substitute. */
+  async function scanRowsByColumns(table: TraceTable, rows: Uint32Array, values: RootValues): Promise<Uint32Array> {
+    const canUseColumns = view.remote === undefined;
+    const found = canUseColumns ? await findSingleRoots(view, table, rows, values) : null;
+    if (found === null) return scanRowsWithRoots(table, rows, values);
+    if (found.single.length > 0) await scanRows(table, found.single);
+    values.clear();
+    found.release();
+    const returned = found.ambiguous.length === 0 ? [] : await scanRowsWithRoots(table, found.ambiguous, values);
+    return Uint32Array.from([...found.rootless, ...returned]);
+  }
+
   const end = await joinTraces(request, view, {
     isDone,
     *visitTrace(spans, traceId, gaps) {
@@ -79,12 +95,68 @@ export async function scanMatchingSpans(
       yield* feeder.add(spans);
       yield* onTrace?.(spans, traceId, gaps) ?? [];
     },
-    visitRows: (table, rows) => (roots === undefined ? scanRows(table, rows) : scanRowsWithRoots(table, rows, roots)),
+    visitRows: (table, rows) => (roots === undefined ? scanRows(table, rows) : scanRowsByColumns(table, rows, roots)),
   });
   return {
     gaps: mergeGaps(end.gaps, rootGaps),
     searchedToNs: mergeProgress([end, ...scans].map(({ searchedToNs }) => searchedToNs)),
     maxCopies: scans.reduce((sum, { maxCopies }) => sum + maxCopies, 0),
+  };
+}
+
+/** A run index cannot decide a bound within a second. */
+const widenToSeconds = ({ fromNs, toNs }: TimeRangeNs): TimeRangeNs => ({
+  fromNs: fromNs - (fromNs % nsPerSecond),
+  toNs: toNs - (toNs % nsPerSecond) + nsPerSecond - 1n,
+});
+
+function getRootTime(table: TraceTable, rows: Uint32Array): TimeRangeNs {
+  const { fromNs, toNs } = widenToSeconds(table.getTimeRange(rows));
+  return intersectTimeRanges(allTime, { fromNs: fromNs - rootMarginNs, toNs: toNs + rootMarginNs });
+}
+
+/** The rows of a table, by whether their root spans agree on one tenant, and on one value of each key. */
+interface SingleRoots extends Readonly<Record<'single' | 'ambiguous' | 'rootless', Uint32Array>> {
+  readonly release: () => void;
+}
+
+/** Fills `roots` from columns. Resolves with null if the memory or the time does not suffice. */
+async function findSingleRoots(
+  view: ReadView,
+  table: TraceTable,
+  rows: Uint32Array,
+  roots: RootValues,
+): Promise<SingleRoots | null> {
+  const { executor } = view;
+  const time = getRootTime(table, rows);
+  const sink = new TraceValueSink(toSingleStepGrid(time), [
+    { kind: 'key', key: { provenance: 'tenant' }, namedKey: null },
+    ...roots.keys.map(
+      (key, position) => ({ kind: 'key', key, namedKey: roots.observer.namedKeys?.[position] ?? null }) as const,
+    ),
+  ]);
+  const reservation = view.memory.reserve();
+  // The index is a second copy of the values, and has an offset for each.
+  const isFull = (): boolean => !reservation.tryResize(2 * sink.memoryBytes + 4 * (1 + roots.keys.length) * table.size);
+  const traces = { mode: 'only', traceIds: await executor.run(table.selectIds(rows)) } as const;
+  const state = { isFull: false };
+  const selection = { condition: { kind: 'root' }, visitedRecords: roots.records, time, traces } as const;
+  const { searchedToNs } = await scanSpans(selection, view, sink, () => (state.isFull ||= isFull()));
+  if (searchedToNs !== null || state.isFull) {
+    reservation.release();
+    return null;
+  }
+  for (const caveat of sink.caveats) roots.observer.onCaveat?.(caveat);
+  const values = await executor.run(sink.indexBy(table.ids));
+  const [tenantOffsets = new Int32Array(0), ...offsets] = values.offsets;
+  roots.useShared({ traceIds: table.ids, tenantOffsets, offsets, bytes: values.bytes });
+  const isSingle = (row: number): boolean => values.offsets.every((byRow) => (byRow[row] as number) >= 0);
+  const others = rows.filter((row) => !isSingle(row));
+  return {
+    single: others.length === 0 ? rows : rows.filter(isSingle),
+    ambiguous: others.filter((row) => tenantOffsets[row] !== noTraceValue),
+    rootless: others.filter((row) => tenantOffsets[row] === noTraceValue),
+    release: reservation.release,
   };
 }
 
@@ -99,8 +171,7 @@ async function findRoots(
   const [found, source] = [new Set(rows), view.remote?.join];
   roots.clear();
   if (source === undefined) {
-    const { fromNs, toNs } = table.getTimeRange(rows);
-    const time = intersectTimeRanges(allTime, { fromNs: fromNs - rootMarginNs, toNs: toNs + rootMarginNs });
+    const time = getRootTime(table, rows);
     const traces = { mode: 'only', traceIds: await view.executor.run(table.selectIds(rows)) } as const;
     if ((await scanSpans({ ...selection, time, traces }, view, roots.addSpan)).searchedToNs !== null) return null;
   } else {

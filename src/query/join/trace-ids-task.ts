@@ -1,25 +1,21 @@
-/** Lists the traces of the spans that a scan selects, from the columns of its segments. */
+/** Lists the traces of the spans that a scan selects. */
 import { traceIdBytes } from '../../otlp/constants.ts';
 import type { WaitingJob } from '../../platform/waiting-job.ts';
 import { computeFingerprint } from '../../store/blocks/fingerprint.ts';
 import { FieldBuffer } from '../../store/packs/field-buffer.ts';
-import {
-  durationColumn,
-  slotTraceColumn,
-  startColumn,
-  startTickColumn,
-  traceIdColumn,
-} from '../../store/segments/columns.ts';
-import type { SegmentReader } from '../../store/segments/segment.ts';
-import { no } from '../filter/slot-verdicts.ts';
-import { isInPartition } from '../keys/key-partition.ts';
-import { readSegmentSteps } from '../scan/segment-steps.ts';
+import { concatUnpooled } from '../../store/segments/columns.ts';
+import { allKeys, isInPartition } from '../keys/key-partition.ts';
 import { type ColumnParams, defineColumnTask } from '../tasks/column-task.ts';
-import type { ColumnSelection } from '../tasks/selection.ts';
+import type { PartCollector, PartSelection } from '../tasks/part-collector.ts';
+import type { SharedTraceIds } from '../tasks/trace-id-set.ts';
+import { none } from '../vector/operators.ts';
+import { readSelectedTraces } from '../vector/part.ts';
+import { probeTraces } from '../vector/trace-probe.ts';
 import type { FindRequest, TraceBatch } from './join-source.ts';
 
 type TraceIdParams = ColumnParams & Pick<FindRequest, 'times' | 'partition'>;
 
+/** Lists the traces of whole spans. */
 export class TraceBatchWriter {
   readonly #params: Omit<TraceIdParams, 'grid'>;
   readonly #ids = new FieldBuffer(64 * traceIdBytes);
@@ -27,10 +23,6 @@ export class TraceBatchWriter {
 
   constructor(params: Omit<TraceIdParams, 'grid'> = {}) {
     this.#params = params;
-  }
-
-  get memoryBytes(): number {
-    return this.#ids.length + Float64Array.BYTES_PER_ELEMENT * this.#timesNs.length;
   }
 
   /** Ignores a trace outside the partition. All cells must use the same hash function. */
@@ -50,83 +42,69 @@ export class TraceBatchWriter {
   }
 }
 
-export const traceIdsTask = defineColumnTask('trace-ids', (params: TraceIdParams) => {
-  const writer = new TraceBatchWriter(params);
-  return {
-    get memoryBytes() {
-      return writer.memoryBytes;
-    },
-    add: (selection) => addSelection(writer, selection, params),
-    *finish() {
-      yield;
-      return writer.take();
-    },
-  };
+class TraceIdCollector implements PartCollector<TraceBatch> {
+  memoryBytes = 0;
+  readonly #params: TraceIdParams;
+  readonly #ids: Uint8Array[] = [];
+  readonly #timesNs: Uint8Array[] = [];
+
+  constructor(params: TraceIdParams) {
+    this.#params = params;
+  }
+
+  *add({ part, mask }: PartSelection): WaitingJob<void> {
+    const { times, partition = allKeys } = this.#params;
+    const { kernel, slotCount } = part;
+    const { ids, count, slotTraces } = yield* readSelectedTraces(part, mask);
+    // Two times take as much space as an ID.
+    const bytes = traceIdBytes * kernel.op.partitionTraces(ids, count, partition.index, partition.count);
+    this.#ids.push(kernel.copyBytes(kernel.op.collectTraceIds(ids, count), bytes));
+    this.memoryBytes += bytes;
+    if (times === undefined) return;
+    const { starts, areTicks } = yield* part.readStarts();
+    const durations = times === 'extent' ? yield* part.readDurations() : none;
+    const timesNs = kernel.op.collectTraceTimes(ids, count, slotTraces, slotCount, starts, areTicks, durations);
+    this.#timesNs.push(kernel.copyBytes(timesNs, bytes));
+    this.memoryBytes += bytes;
+  }
+
+  *finish(): WaitingJob<TraceBatch> {
+    const ids = new Uint8Array(concatUnpooled(this.#ids).buffer);
+    yield;
+    return { ids, timesNs: new Float64Array(concatUnpooled(this.#timesNs).buffer) };
+  }
+}
+
+export interface TraceRowParams extends ColumnParams {
+  readonly among: SharedTraceIds;
+}
+
+class TraceRowCollector implements PartCollector<readonly Int32Array[]> {
+  memoryBytes = 0;
+  readonly #among: SharedTraceIds;
+  readonly #rows: Int32Array[] = [];
+
+  constructor({ among }: TraceRowParams) {
+    this.#among = among;
+  }
+
+  *add({ part, mask }: PartSelection): WaitingJob<void> {
+    const { kernel } = part;
+    const traces = yield* readSelectedTraces(part, mask);
+    const rows = kernel.copyList(kernel.op.listSelected(probeTraces(kernel, traces, this.#among), traces.count));
+    this.#rows.push(rows);
+    this.memoryBytes += rows.byteLength;
+  }
+
+  *finish(): WaitingJob<readonly Int32Array[]> {
+    yield;
+    return this.#rows;
+  }
+}
+
+/** Lists the rows that the traces of the selected spans have in a set. A row can occur more than once. */
+export const traceRowsTask = defineColumnTask('trace-rows', (params: TraceRowParams) => new TraceRowCollector(params));
+
+export const traceIdsTask = defineColumnTask('trace-ids', (params: TraceIdParams) => new TraceIdCollector(params), {
+  isCached: true,
 });
-
-/** Per slot: bounds on a time. */
-type SlotTimes = Readonly<Record<'lowNs' | 'highNs', Float64Array>>;
-
-/** Returns the start times or, in a run index, the seconds that contain them. */
-function* readStartTimes(reader: SegmentReader): WaitingJob<SlotTimes> {
-  if (reader.part !== null) {
-    const { ticks } = yield* reader.read(startTickColumn);
-    const [lowNs, highNs] = [new Float64Array(ticks.length), new Float64Array(ticks.length)];
-    for (let slot = 0; slot < ticks.length; slot += 1) {
-      lowNs[slot] = Math.floor((ticks[slot] as number) / 2) * 1e9;
-      highNs[slot] = Math.ceil((ticks[slot] as number) / 2) * 1e9;
-    }
-    return { lowNs, highNs };
-  }
-  const startsNs = yield* readExactStarts(reader);
-  return { lowNs: startsNs, highNs: startsNs };
-}
-
-function* readExactStarts(reader: SegmentReader): WaitingJob<Float64Array> {
-  const { words } = yield* reader.read(startColumn);
-  const startsNs = new Float64Array(words.length / 2);
-  for (let slot = 0; slot < startsNs.length; slot += 1)
-    startsNs[slot] = (words[2 * slot + 1] as number) * 2 ** 32 + (words[2 * slot] as number);
-  return startsNs;
-}
-
-function* readExtents(reader: SegmentReader): WaitingJob<SlotTimes> {
-  const [lowNs, { durationsNs }] = [yield* readExactStarts(reader), yield* reader.read(durationColumn)];
-  return { lowNs, highNs: lowNs.map((startNs, slot) => startNs + (durationsNs[slot] as number)) };
-}
-
-function* addSelection(
-  writer: TraceBatchWriter,
-  { reader, verdicts }: ColumnSelection,
-  { grid, times }: TraceIdParams,
-): WaitingJob<void> {
-  const steps = yield* readSegmentSteps(grid, reader);
-  if (steps === null) return;
-  const [{ ids }, { traces }] = [yield* reader.read(traceIdColumn), yield* reader.read(slotTraceColumn)];
-  const slotTimes = times === undefined ? null : yield* (times === 'extent' ? readExtents : readStartTimes)(reader);
-  const slotSteps = new Int32Array(traces.length);
-  steps.write?.(slotSteps);
-  if (typeof verdicts !== 'number')
-    for (let slot = 0; slot < traces.length; slot += 1) if (verdicts[slot] === no) slotSteps[slot] = -1;
-  addTraces(writer, ids, traces, slotSteps, slotTimes);
-}
-
-/** Skips the slots whose step is negative. */
-function addTraces(
-  writer: TraceBatchWriter,
-  ids: Uint8Array,
-  traces: Uint16Array | Uint32Array,
-  slotSteps: Int32Array,
-  times: SlotTimes | null,
-): void {
-  const firstNs = new Float64Array(ids.length / traceIdBytes).fill(Infinity);
-  const lastNs = new Float64Array(firstNs.length);
-  for (let slot = 0; slot < traces.length; slot += 1) {
-    if ((slotSteps[slot] as number) < 0) continue;
-    const trace = traces[slot] as number;
-    firstNs[trace] = times === null ? 0 : Math.min(firstNs[trace] as number, times.lowNs[slot] as number);
-    if (times !== null) lastNs[trace] = Math.max(lastNs[trace] as number, times.highNs[slot] as number);
-  }
-  for (let trace = 0; trace < firstNs.length; trace += 1)
-    if (firstNs[trace] !== Infinity) writer.add(ids, trace * traceIdBytes, firstNs[trace], lastNs[trace]);
-}

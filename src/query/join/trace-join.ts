@@ -54,6 +54,10 @@ export interface JoinEnd {
 
 /** The share of a short query's time at which each phase ends, so that the later ones can still produce a result. */
 const phaseEnds = { collect: 0.4, probe: 0.7, read: 0.85 };
+/** Reading one trace whole takes about as long as scanning the spans of this many candidates again. */
+const candidatesPerRead = 16_384;
+/** The scan for fewer candidates costs what its time range does, which their number does not tell. */
+const minLargeTable = 65_536;
 const readConcurrency = { local: 4, remote: 16 };
 
 export const getJoinSource = (view: ReadView, options?: LocalSourceOptions): JoinSource =>
@@ -110,14 +114,18 @@ class TraceJoin {
   async #joinPartition(table: TraceTable): Promise<void> {
     const [{ executor, deadlineMs }, { fewTraces }] = [this.#view, this.#request];
     const verdicts = new TraceVerdicts(this.#view, this.#source, table, this.#request);
-    const selectRows = (isSelected: (verdict: boolean | null) => boolean): Promise<Uint32Array> =>
-      executor.run(table.selectRows((row) => isSelected(verdicts.get(row))));
     await verdicts.decide(this.#getDeadlineMs('probe'), fewTraces);
     if (this.#view.expiry?.getRetainedFromMs() !== 0) await verdicts.checkExpiry(this.#getDeadlineMs('read'));
-    const matches = await selectRows((verdict) => verdict === true);
-    if (matches.length <= fewTraces)
-      return this.#readTraces(table, await selectRows((verdict) => verdict !== false), deadlineMs);
-    await this.#readTraces(table, await selectRows((verdict) => verdict === null), this.#getDeadlineMs('read'));
+    const remaining = await executor.run(table.selectRows((row) => verdicts.get(row) !== false));
+    const unknown = await executor.run(table.selectRows((row) => verdicts.get(row) === null, remaining));
+    const matches =
+      unknown.length === 0
+        ? remaining
+        : await executor.run(table.selectRows((row) => verdicts.get(row) === true, remaining));
+    const isScanCheaper =
+      this.#view.remote === undefined && table.size >= minLargeTable && table.size < matches.length * candidatesPerRead;
+    if (matches.length <= fewTraces && !isScanCheaper) return this.#readTraces(table, remaining, deadlineMs);
+    await this.#readTraces(table, unknown, this.#getDeadlineMs('read'));
     const returned = await this.#visitor.visitRows(table, matches);
     if (returned !== undefined) await this.#readTraces(table, returned, deadlineMs);
   }

@@ -6,7 +6,7 @@ import { traceIdBytes } from '../../otlp/constants.ts';
 import { createMemoryBusyError, type MemoryReservation, type QueryMemory } from '../keys/memory-budget.ts';
 import { findTraceRow, TraceIdSet } from '../tasks/trace-id-set.ts';
 import { allTime, intersectTimeRanges, type TimeRangeNs } from '../time-range.ts';
-import type { TraceBatch, TraceSink } from './join-source.ts';
+import type { RowVisitor, TraceBatch, TraceSink } from './join-source.ts';
 
 export const rowsPerYield = 1_024;
 /** Bounds the error of a time, or of a difference of times, that has been computed with doubles. */
@@ -66,7 +66,12 @@ export class TraceTable implements TraceSink {
     if (!this.#reservation.tryResize(capacity * this.#bytesPerRow)) throw createMemoryBusyError();
     const timesNs = new Float64Array(2 * capacity);
     timesNs.set(this.#timesNs);
-    this.ids = yield* toTraceIdSet(this.toBatch().ids, capacity);
+    const ids = new TraceIdSet(capacity);
+    for (let row = 0; row < this.size; row += 1) {
+      ids.addDistinct(this.ids, row);
+      if (row % rowsPerYield === 0) yield;
+    }
+    this.ids = ids;
     this.#timesNs = timesNs;
   }
 
@@ -78,20 +83,26 @@ export class TraceTable implements TraceSink {
     return { ids: listTraceIds(this.ids), timesNs: this.#timesNs.subarray(0, 2 * this.size) };
   }
 
-  *selectRows(isSelected: (row: number) => boolean): Generator<void, Uint32Array, void> {
-    const rows = new Uint32Array(this.size);
+  /** Tests all rows, or only those `among` some. */
+  *selectRows(isSelected: (row: number) => boolean, among?: Uint32Array): Generator<void, Uint32Array, void> {
+    const rows = new Uint32Array(among?.length ?? this.size);
     let count = 0;
-    for (let row = 0; row < rows.length; row += 1) {
+    for (let position = 0; position < rows.length; position += 1) {
+      const row = among === undefined ? position : (among[position] as number);
       if (isSelected(row)) rows[(count += 1) - 1] = row;
-      if (row % rowsPerYield === 0) yield;
+      if (position % (4 * rowsPerYield) === 0) yield;
     }
     return rows.subarray(0, count);
   }
 
+  /** If `rows` is ascending, the row of a trace in the result is its position there. */
   *selectIds(rows: Uint32Array): Generator<void, TraceIdSet, void> {
     if (rows.length === this.size) return this.ids;
     const subset = new TraceIdSet(rows.length);
-    for (const row of rows) if (subset.add(this.ids.ids, row * traceIdBytes) % rowsPerYield === 0) yield;
+    for (let position = 0; position < rows.length; position += 1) {
+      subset.addDistinct(this.ids, rows[position] as number);
+      if (position % rowsPerYield === 0) yield;
+    }
     return subset;
   }
 
@@ -132,11 +143,8 @@ export class TraceTable implements TraceSink {
 
 export const listTraceIds = ({ ids, size }: TraceIdSet): Uint8Array => ids.subarray(0, size * traceIdBytes);
 
-export function* toTraceIdSet(
-  ids: Uint8Array,
-  capacity = ids.length / traceIdBytes,
-): Generator<void, TraceIdSet, void> {
-  const set = new TraceIdSet(capacity);
+export function* toTraceIdSet(ids: Uint8Array): Generator<void, TraceIdSet, void> {
+  const set = new TraceIdSet(ids.length / traceIdBytes);
   for (let trace = 0; trace * traceIdBytes < ids.length; trace += 1) {
     set.add(ids, trace * traceIdBytes);
     if (trace % rowsPerYield === 0) yield;
@@ -145,10 +153,8 @@ export function* toTraceIdSet(
 }
 
 /** Returns a sink that reports the row of each trace that is in `set`. */
-export const createRowSink = (
-  set: TraceIdSet,
-  visit: (row: number, firstNs: number, lastNs: number) => void,
-): TraceSink => ({
+export const createRowSink = (set: TraceIdSet, visit: RowVisitor): TraceSink => ({
+  byRow: { set, visit },
   isFull: false,
   maxSize: set.size,
   *add({ ids, timesNs }) {

@@ -9,7 +9,7 @@ import { everySpan, type SpanCondition, type TraceCondition } from '../language/
 import { toRecordCondition } from '../language/record-condition.ts';
 import type { ReadView } from '../read-view.ts';
 import { allTime, type TimeRangeNs } from '../time-range.ts';
-import type { FindRequest, JoinSource } from './join-source.ts';
+import type { FindRequest, JoinSource, RowVisitor } from './join-source.ts';
 import { createRowSink, roundingErrorNs, type TraceTable } from './trace-table.ts';
 
 export interface JoinQuery {
@@ -74,18 +74,22 @@ export class TraceVerdicts {
 
   /** Each search covers only the undecided traces. None is started if there are at most `fewTraces` of them. */
   async decide(deadlineMs: number, fewTraces: number): Promise<void> {
-    const probe = async (request: Probe, visit: Parameters<typeof createRowSink>[1]): Promise<Uint32Array | null> => {
+    const probe = async (request: Probe, visit: RowVisitor): Promise<Uint32Array | null> => {
       const table = this.#table;
       const rows = await this.#executor.run(table.selectRows((row) => this.get(row) === null));
       if (rows.length <= fewTraces) return null;
       const among = await this.#executor.run(table.selectIds(rows));
       const near = request.times === undefined ? table.getTimeRange(rows) : undefined;
       const options = { among, near, deadlineMs, isTracked: request.contents === 'spans' };
-      const { state } = await this.#source.find({ ...request, ...options }, createRowSink(table.ids, visit));
+      const sink = createRowSink(among, (position, firstNs, lastNs) =>
+        visit(rows[position] as number, firstNs, lastNs),
+      );
+      const { state } = await this.#source.find({ ...request, ...options }, sink);
       return state === 'complete' ? rows : null;
     };
     const fill = async (states: Uint8Array, request: Probe): Promise<void> => {
-      for (const row of (await probe(request, (found) => (states[found] = present))) ?? []) states[row] ||= absent;
+      const rows = (await probe(request, (found) => (states[found] = present))) ?? [];
+      for (let position = 0; position < rows.length; position += 1) states[rows[position] as number] ||= absent;
     };
     const operands = Array.from(this.#groupStates.keys(), ({ spans }) => spans);
     const records = toRecordCondition({ kind: 'or', operands }, { includesNegated: true });

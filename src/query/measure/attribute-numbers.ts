@@ -7,19 +7,10 @@
 import { parseAmount } from '../../common/decimal.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
-import type { ClassColumn } from '../../store/segments/class-column.ts';
 import { AttributeReader, type NestedOwner, type OwnerValues } from '../aggregate/attribute-reader.ts';
-import { ClassEvaluator } from '../filter/class-evaluator.ts';
 import { parseExactNumber } from '../filter/value-predicates.ts';
 import { findScale } from './decimal-sum.ts';
 import type { Amount } from './number-summary.ts';
-
-export interface ClassNumbers {
-  /** Per class: its value, or NaN if it has none or is in `irregular`. */
-  readonly values: Float64Array;
-  /** The classes with several values, or with one that a double would round. */
-  readonly irregular: ReadonlyMap<number, readonly Amount[]>;
-}
 
 /** The amounts of one event, link or log record. `owner` is null for those of the span as a whole. */
 export interface OwnedAmounts {
@@ -27,9 +18,6 @@ export interface OwnedAmounts {
   readonly amounts: readonly Amount[];
 }
 
-/** Amounts rarely repeat, so parsing them would dominate a cached scan. An entry is evicted with its column. */
-const numbersByColumn = new WeakMap<ClassColumn, ClassNumbers>();
-const classesPerYield = 1_024;
 /** A shorter string has at most 15 digits. */
 const minLongTextLength = 16;
 
@@ -74,22 +62,4 @@ export class AttributeNumberReader {
     const own = (this.#readers[0] as AttributeReader).readOwn(bytes, fields);
     return own === null ? this.readByOwner(scope, bytes, fields).flatMap(({ amounts }) => amounts) : toAmounts(own);
   };
-
-  /** `classes` must be the column of these attributes alone. */
-  *readClasses(scopes: readonly BlockScope[], classes: ClassColumn): Generator<void, ClassNumbers, void> {
-    const cached = numbersByColumn.get(classes);
-    if (cached !== undefined) return cached;
-    const evaluator = new ClassEvaluator(this.read, { isCheap: true });
-    const values = new Float64Array(classes.classCount).fill(Number.NaN);
-    const irregular = new Map<number, readonly Amount[]>();
-    for (let spanClass = 0; spanClass < values.length; spanClass += 1) {
-      const numbers = evaluator.evaluate(scopes, classes, spanClass);
-      if (numbers.length === 1 && typeof numbers[0] === 'number') values[spanClass] = numbers[0];
-      else if (numbers.length > 0) irregular.set(spanClass, numbers);
-      if (spanClass % classesPerYield === classesPerYield - 1) yield;
-    }
-    // Irregular values can be much larger than the column, whose size is all that the cache accounts for.
-    if (16 * irregular.size <= values.length) numbersByColumn.set(classes, { values, irregular });
-    return { values, irregular };
-  }
 }

@@ -23,22 +23,23 @@ interface RankedGroup {
 
 export class GroupRanking {
   groupCount = 0;
-  readonly #limit: number;
-  readonly #direction: number;
+  readonly limit: number;
+  /** 1 for an ascending order, and -1 for a descending one. */
+  readonly direction: number;
   #top: RankedGroup[] = [];
   /** No group that ranks below this one can be listed. */
   #cutoff: RankedGroup | undefined;
 
   constructor({ order = 'desc', limit = defaultGroupLimit }: MeasureRequest) {
-    this.#limit = limit;
-    this.#direction = order === 'asc' ? 1 : -1;
+    this.limit = limit;
+    this.direction = order === 'asc' ? 1 : -1;
   }
 
   /** Each group must be added only once. */
   add(group: RankedGroup): void {
     this.groupCount += 1;
     if (this.#cutoff !== undefined && this.#compare(group, this.#cutoff) > 0) return;
-    if (this.#top.push(group) >= 2 * this.#limit) this.#cutoff = this.#truncate().at(-1);
+    if (this.#top.push(group) >= 2 * this.limit) this.#cutoff = this.#truncate().at(-1);
   }
 
   listTopIds(): string[] {
@@ -46,11 +47,11 @@ export class GroupRanking {
   }
 
   #truncate(): RankedGroup[] {
-    return (this.#top = this.#top.toSorted(this.#compare).slice(0, this.#limit));
+    return (this.#top = this.#top.toSorted(this.#compare).slice(0, this.limit));
   }
 
   readonly #compare = (a: RankedGroup, b: RankedGroup): number =>
-    compareValues(a.value, b.value, this.#direction) || compareStrings(a.id, b.id);
+    compareValues(a.value, b.value, this.direction) || compareStrings(a.id, b.id);
 }
 
 function compareValues(a: ExactNumber | null, b: ExactNumber | null, direction: number): number {

@@ -7,23 +7,16 @@ import { bodyKey } from '../../otlp/logs/stored-record.ts';
 import { countMaps, findNamedEntries } from '../../otlp/map-entries.ts';
 import { getResourceAttributes, getScopeAttributes, type SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
-import type { ClassColumn } from '../../store/segments/class-column.ts';
 import { type AttributeList, relateKey } from '../filter/attribute-name.ts';
-import { ClassEvaluator } from '../filter/class-evaluator.ts';
 
-/** The results of `findClasses`, by the names that it tested. An entry is evicted with its column. */
-const classesByColumn = new WeakMap<ClassColumn, { readonly id: string; readonly flags: Uint8Array | null }>();
-const classesPerYield = 1_024;
 const bodyKeyBytes = Buffer.from(bodyKey);
 
 export class MapArrayFinder {
-  readonly #id: string;
   readonly #names: readonly Uint8Array[];
   readonly #verdictsByScope = new WeakMap<BlockScope, boolean>();
 
   /** `names` are those of the possible arrays, such as `items` for `items.cents`. */
   constructor(names: readonly string[]) {
-    this.#id = JSON.stringify(names);
     this.#names = names.map((name) => Buffer.from(name));
   }
 
@@ -38,20 +31,6 @@ export class MapArrayFinder {
     }
     return isInScope || this.#isInList(bytes, fields.attributes);
   };
-
-  /** Flags the classes that have such an array. Returns null if none has. */
-  *findClasses(scopes: readonly BlockScope[], classes: ClassColumn): Generator<void, Uint8Array | null, void> {
-    const cached = classesByColumn.get(classes);
-    if (cached?.id === this.#id) return cached.flags;
-    const evaluator = new ClassEvaluator(this.hasArray, { isCheap: true });
-    let flags: Uint8Array | null = null;
-    for (let spanClass = 0; spanClass < classes.classCount; spanClass += 1) {
-      if (evaluator.evaluate(scopes, classes, spanClass)) (flags ??= new Uint8Array(classes.classCount))[spanClass] = 1;
-      if (spanClass % classesPerYield === classesPerYield - 1) yield;
-    }
-    classesByColumn.set(classes, { id: this.#id, flags });
-    return flags;
-  }
 
   #isInList(bytes: Uint8Array, attributes: AttributeList): boolean {
     for (let index = 0; index < attributes.length; index += 1) {

@@ -1,10 +1,19 @@
 /** Fills a `MeasureTable` from rollups, which suffice for counts and for percentiles of the duration by indexed fields. */
 import { durationOperand, type SpanMeasure } from '../../common/measures.ts';
 import { minuteMs } from '../../common/units.ts';
-import { type Aggregator, needsSpans, type SpanClass, type SpanSummary } from '../aggregate/aggregator.ts';
-import { getLabelValue, isLabelIncomplete, listGroupScopeKeys } from '../aggregate/group-values.ts';
+import { statusCode } from '../../otlp/constants.ts';
+import { statusTag } from '../../otlp/span-fields.ts';
+import { mergeProjections } from '../../store/segments/class-column.ts';
+import { type Aggregator, type Group, needsSpans, type SpanClass, type SpanSummary } from '../aggregate/aggregator.ts';
+import {
+  createGroupValueReader,
+  type KeyReader,
+  type SpanGroupValues,
+  getLabelValue,
+  isLabelIncomplete,
+  listGroupScopeKeys,
+} from '../aggregate/group-values.ts';
 import type { MeasurePlan, MeasureQuery } from './measure-plan.ts';
-import { MeasureSink, type RowGroup, toRowGroup } from './measure-sink.ts';
 import type { MeasureTable } from './measure-table.ts';
 
 const isInRollups = (measure: SpanMeasure): boolean =>
@@ -21,18 +30,31 @@ export const canMeasureRollups = (
   keys.every((key) => 'field' in key) &&
   [stepMs ?? 0, ...(zonedSteps?.startsMs ?? [])].every((ms) => ms % minuteMs === 0);
 
+interface RowGroup extends Group {
+  readonly values: readonly SpanGroupValues[];
+  readonly isError: boolean;
+}
+
+function toRowGroup(values: readonly SpanGroupValues[], status: number): RowGroup {
+  const isError = status === statusCode.error;
+  return { key: JSON.stringify([values, isError]), values, isError };
+}
+
 export class MeasureAggregator implements Aggregator<{ readonly table: MeasureTable }, RowGroup> {
   readonly projection;
   readonly scopeKeys;
   readonly measure = 'durations';
   readonly #table: MeasureTable;
-  readonly #sink: MeasureSink;
+  readonly #readers: readonly KeyReader[];
 
   constructor(table: MeasureTable) {
     this.#table = table;
-    this.#sink = new MeasureSink(this.#table);
+    this.#readers = table.plan.keys.map((key) => createGroupValueReader(key));
     this.scopeKeys = table.plan.keys.flatMap(listGroupScopeKeys);
-    this.projection = this.#sink.projection;
+    this.projection = mergeProjections([
+      ...this.#readers.map(({ projection }) => projection),
+      { fieldTags: [statusTag] },
+    ]);
   }
 
   get spanCount(): number {
@@ -40,7 +62,13 @@ export class MeasureAggregator implements Aggregator<{ readonly table: MeasureTa
   }
 
   classify(spans: SpanClass): RowGroup | typeof needsSpans {
-    if (spans.kind === 'span') return this.#sink.classify(spans.scope, spans.bytes, spans.fields);
+    if (spans.kind === 'span') {
+      const { scope, bytes, fields } = spans;
+      return toRowGroup(
+        this.#readers.map((reader) => reader.read(scope, bytes, fields)),
+        fields.statusCode,
+      );
+    }
     const { labels } = spans;
     if (labels === null) return needsSpans;
     const values: string[][] = [];
@@ -49,11 +77,13 @@ export class MeasureAggregator implements Aggregator<{ readonly table: MeasureTa
       const value = getLabelValue(key.field, labels);
       values.push(value === null ? [] : [value]);
     }
-    return toRowGroup(this.#table, values, labels.status);
+    return toRowGroup(values, labels.status);
   }
 
-  add({ rowId, isError }: RowGroup, step: number, spans: SpanSummary): void {
-    this.#table.addSpans(rowId, step, spans.count, isError).numbers[0]?.addHistogram(spans);
+  add({ values, isError }: RowGroup, step: number, spans: SpanSummary): void {
+    const rows = this.#table.openRows(values, step);
+    this.#table.addSpans(rows, spans.count, isError);
+    if (this.#table.plan.numbers.length > 0) this.#table.addHistogram(rows, spans.count, spans);
   }
 
   result(): { readonly table: MeasureTable } {

@@ -1,6 +1,6 @@
 /** What an aggregation asks for, and the summaries that it needs. Both are plain data, which workers can receive. */
-import { durationOperand, type SpanMeasure } from '../../common/measures.ts';
 import { badRequest } from '../../common/errors.ts';
+import { durationOperand, type SpanMeasure } from '../../common/measures.ts';
 import { hourMs, minuteMs, nsPerMs } from '../../common/units.ts';
 import type { CallCostEstimator } from '../analysis/trace-calls.ts';
 import { allKeys, type KeyPartition } from '../keys/key-partition.ts';
@@ -50,6 +50,8 @@ export interface MeasureQuery {
   readonly valuePartition?: KeyPartition | null;
   /** Prices the model calls for the measure `cost`. Without it, only the costs that spans report are known. */
   readonly estimateCost?: CallCostEstimator;
+  /** If false, workers do not cache their partial results. */
+  readonly isCached?: boolean;
   /** Defaults to `sketches`. */
   readonly distinctState?: MeasurePlan['distinctState'];
 }
@@ -65,6 +67,7 @@ export interface MeasurePlan {
   }[];
   /** The condition on the measured spans, if amounts must be paired with it or with the keys. Otherwise null. */
   readonly amountCondition: PortableCondition | null;
+  readonly countsErrors: boolean;
   /** The operands of distinct counts. Null stands for the trace ID. */
   readonly distincts: readonly (string | null)[];
   readonly selectedGroups: readonly number[] | null;
@@ -100,6 +103,7 @@ export function planMeasures(query: MeasureQuery): MeasurePlan {
       attributes: operand === durationOperand ? null : parseNumericAttributes(operand),
       hasDistribution,
     })),
+    countsErrors: measures.some(({ kind }) => kind === 'errors' || kind === 'error_rate'),
     distincts: [...distincts],
     selectedGroups,
     groupPartition,
@@ -141,11 +145,17 @@ export const listPlanKeys = ({ keys, distincts }: MeasurePlan): GroupKey[] => [
   ...distincts.filter((operand) => operand !== null).map(parseGroupKey),
 ];
 
+/** Returns the keys that read the root span, each with what it reads there. */
+export const listRootKeys = (plan: MeasurePlan): { readonly key: GroupKey; readonly rootKey: GroupKey }[] =>
+  listPlanKeys(plan).flatMap((key) => {
+    const rootKey = getRootKey(key);
+    return rootKey === null ? [] : { key, rootKey };
+  });
+
 export const measuresCost = ({ numbers }: MeasurePlan): boolean =>
   numbers.some(({ operand }) => operand === costOperand);
 
 /** Whether the plan reads other spans of a trace than the measured ones, which may be in other cells. */
-export const needsWholeTraces = (plan: MeasurePlan): boolean =>
-  measuresCost(plan) || listPlanKeys(plan).some((key) => getRootKey(key) !== null);
+export const needsWholeTraces = (plan: MeasurePlan): boolean => measuresCost(plan) || listRootKeys(plan).length > 0;
 
 export const isDistinctCount = ({ kind }: SpanMeasure): boolean => kind === 'traces' || kind === 'distinct';

@@ -8,7 +8,6 @@ import type {
 } from '../../common/aggregate-response.ts';
 import { formatMeasure, getMeasureUnit } from '../../common/measures.ts';
 import { nsPerMs } from '../../common/units.ts';
-import type { SpanGroupValues } from '../aggregate/group-values.ts';
 import { formatKeyQuery, formatOthersQuery } from '../language/group-query.ts';
 import { listStepStartsMs } from '../scan/step-grid.ts';
 import type { GroupKeyValues } from './group-keys.ts';
@@ -18,14 +17,13 @@ import { createMeasureReader, getNumberSummary, type MeasureReader } from './mea
 import type { MeasureTable } from './measure-table.ts';
 import type { ExactNumber } from './number-summary.ts';
 import type { QuantileSketch } from './quantile-sketch.ts';
+import { rankGroups } from './rank-groups.ts';
+import { type Bundle, type ReducedTable, reduceTable } from './reduced-table.ts';
 import { Tally, tallyBytesPerYield } from './tally.ts';
 
 export type MeasureResult = Omit<AggregateResponse, 'counted' | 'isComplete' | 'notSearched' | 'warnings'>;
 
 type Job<Result> = Generator<void, Result, void>;
-type TableRow = ReadonlyMap<number, Tally>;
-
-type RowsByGroup = ReadonlyMap<string, readonly TableRow[]>;
 
 /** The sum of some rows. */
 interface Section {
@@ -35,8 +33,6 @@ interface Section {
 
 /** Sets the exact distinct counts of the sum of one list of tallies, given the position of that list. */
 type CountSetter = (sum: Tally, list: number) => Tally;
-
-const rowsPerYield = 128;
 
 export class MeasureReport {
   readonly #table: MeasureTable;
@@ -58,68 +54,26 @@ export class MeasureReport {
     this.#toMs = Math.max(this.#fromMs + 1, Number((request.time.toNs + nsPerMs - 1n) / nsPerMs));
   }
 
-  /** Adds all groups of the table to a ranking. */
-  *rank(ranking = new GroupRanking(this.#request)): Job<GroupRanking> {
-    const { groups, plan } = this.#table;
-    if (groups === null) return yield* this.#rankRows((yield* this.#listGroups()).rowsByGroup, ranking);
-    for (let group = 0; group < groups.size; group += 1) {
-      const value =
-        plan.distinctState === 'values' ? groups.valueCounts.get(group) : this.#readSortValue(groups.getTally(group));
-      ranking.add({ id: groups.getId(group), value });
-      if (group % rowsPerYield === 0) yield;
-    }
-    return ranking;
-  }
-
-  *#rankRows(rowsByGroup: RowsByGroup, ranking = new GroupRanking(this.#request)): Job<GroupRanking> {
-    const lists: Tally[][] = [];
-    for (const rows of rowsByGroup.values())
-      if (lists.push(rows.flatMap((row) => [...row.values()])) % rowsPerYield === 0) yield;
-    const setCounts = yield* this.#countValues(lists);
-    for (const [list, id] of [...rowsByGroup.keys()].entries())
-      ranking.add({ id, value: this.#readSortValue(setCounts(yield* this.#sum(lists[list] as Tally[]), list)) });
-    return ranking;
-  }
-
-  #readSortValue(tally: Tally): ExactNumber | null {
-    return (this.#readers[this.#request.sortPosition ?? 0] as MeasureReader).read(tally, 1);
-  }
-
-  /** `missing` has the number of spans that lack each grouping key. */
-  *#listGroups(): Job<{ readonly rowsByGroup: RowsByGroup; readonly missing: readonly number[] }> {
-    const { rows, plan } = this.#table;
-    const rowsByGroup = new Map<string, TableRow[]>();
-    const missing = plan.keys.map(() => 0);
-    let membershipCount = 0;
-    for (const [rowId, row] of plan.keys.length === 0 ? [] : rows) {
-      const values = rowId.includes('null') ? (JSON.parse(rowId) as SpanGroupValues[]) : [];
-      for (const [position, options] of values.entries())
-        if (options === null)
-          for (const { spans } of row.values()) missing[position] = (missing[position] ?? 0) + spans;
-      for (const id of this.#table.listGroupIds(rowId)) {
-        if (rowsByGroup.get(id)?.push(row) === undefined) rowsByGroup.set(id, [row]);
-        membershipCount += 1;
-        if (membershipCount % rowsPerYield === 0) yield;
-      }
-    }
-    return { rowsByGroup, missing };
-  }
-
   /**
    * The table must have its steps. An empty step in `notSearched` has null values, because zero would be a claim. The
    * groups are those of `earlierRanking`, or else the top ones of the table.
    */
   *build(notSearched: readonly UnsearchedRange[], earlierRanking: GroupRanking | null): Job<MeasureResult> {
     const { traces, measures, by = [], stepMs = null, timeZone } = this.#request;
-    const { rowsByGroup, missing } = yield* this.#listGroups();
-    const ranking = earlierRanking ?? (yield* this.#rankRows(rowsByGroup));
-    const top = ranking.listTopIds().flatMap((id) => {
-      const rows = rowsByGroup.get(id);
-      return rows === undefined ? [] : { key: JSON.parse(id) as GroupKeyValues, rows };
-    });
-    const [allRows, listedRows] = [[...this.#table.rows.values()], new Set(top.flatMap(({ rows }) => rows))];
-    const otherRows = by.length === 0 ? [] : allRows.filter((row) => !listedRows.has(row));
-    const sumSection = yield* this.#prepareSections([...top.map(({ rows }) => rows), otherRows, allRows]);
+    const { rows, plan } = this.#table;
+    const ranking = earlierRanking ?? (yield* rankGroups(this.#table, this.#request, new GroupRanking(this.#request)));
+    const keys = ranking.listTopIds().map((id) => JSON.parse(id) as GroupKeyValues);
+    const reduced = yield* reduceTable(this.#table, keys);
+    const listed = keys.map((key) => ({ key, bundles: [] as Bundle[] }));
+    for (const bundle of reduced.bundles) for (const group of bundle.groups) listed[group]?.bundles.push(bundle);
+    const top = listed.filter(({ bundles }) => bundles.length > 0);
+    const otherRows = by.length === 0 ? [] : reduced.bundles.filter((bundle) => bundle.groups.length === 0);
+    const sumSection = yield* this.#prepareSections(reduced, [
+      ...top.map(({ bundles }) => bundles),
+      otherRows,
+      reduced.bundles,
+    ]);
+    const missing = plan.keys.map((_, key) => rows.kernel.op.countSpans(rows.address, key));
     // An export has no use for the queries of its many groups.
     const hasQueries = this.#table.plan.rowPartition === null;
     const groups: AggregateGroup[] = [];
@@ -172,17 +126,20 @@ export class MeasureReport {
   }
 
   /** Counts the distinct values of all sections at once. Returns a job that sums one section, given its position. */
-  *#prepareSections(sections: readonly (readonly TableRow[])[]): Job<(position: number) => Job<Section>> {
+  *#prepareSections(
+    reduced: ReducedTable,
+    sections: readonly (readonly Bundle[])[],
+  ): Job<(position: number) => Job<Section>> {
     const stepCount = this.#table.plan.grid.count;
     // Each section has a list for every step, followed by one with all its tallies.
     const lists: Tally[][] = [];
-    for (const rows of sections) {
+    for (const bundles of sections) {
       const talliesByStep = Array.from({ length: stepCount }, (): Tally[] => []);
-      for (const row of rows) for (const [step, tally] of row) talliesByStep[step]?.push(tally);
-      lists.push(...talliesByStep, this.#table.values === null ? [] : talliesByStep.flat());
+      for (const bundle of bundles) for (const [step, tally] of bundle.talliesByStep) talliesByStep[step]?.push(tally);
+      lists.push(...talliesByStep, this.#table.hasValues ? talliesByStep.flat() : []);
       yield;
     }
-    const setCounts = yield* this.#countValues(lists);
+    const setCounts = yield* this.#countValues(reduced, lists);
     const sum = this.#sum.bind(this);
     return function* (position) {
       const [first, steps] = [position * (stepCount + 1), [] as Tally[]];
@@ -192,18 +149,9 @@ export class MeasureReport {
     };
   }
 
-  *#countValues(lists: readonly (readonly Tally[])[]): Job<CountSetter> {
-    const { values } = this.#table;
-    if (values === null || lists.length === 0) return (sum) => sum;
-    const listsBySet = new Map<number, number[]>();
-    let tallyCount = 0;
-    for (const [list, tallies] of lists.entries())
-      for (const { valueSets } of tallies) {
-        for (const set of valueSets) if (listsBySet.get(set)?.push(list) === undefined) listsBySet.set(set, [list]);
-        if ((tallyCount += 1) % rowsPerYield === 0) yield;
-      }
-    const counts: Uint32Array[] = [];
-    for (const sets of values) counts.push(yield* sets.countUnions(listsBySet, lists.length));
+  *#countValues(reduced: ReducedTable, lists: readonly (readonly Tally[])[]): Job<CountSetter> {
+    if (!this.#table.hasValues) return (sum) => sum;
+    const counts = yield* reduced.countValues(lists);
     return (sum, list) => {
       for (const [position, sketch] of sum.distincts.entries()) sketch.exactCount = counts[position]?.[list] as number;
       return sum;
@@ -232,7 +180,7 @@ export class MeasureReport {
 
   /** The result may be one of the inputs. */
   *#sum(tallies: readonly Tally[]): Job<Tally> {
-    const sum = tallies.length === 1 ? (tallies[0] as Tally) : new Tally(this.#table.plan);
+    const sum = tallies.length === 1 ? (tallies[0] as Tally) : new Tally(this.#table.rows.layout);
     for (const tally of tallies) {
       if (tally !== sum) sum.merge(tally.state);
       if (this.#isYieldDue(tally)) yield;

@@ -8,8 +8,6 @@ import {
   parseDecimalText,
   toNearestDouble,
 } from '../../common/decimal.ts';
-import { getBucketUpperBoundNs } from '../../common/duration-buckets.ts';
-import type { DurationHistogram } from '../../common/duration-histogram.ts';
 import { FloatSum } from '../traceql/float-sum.ts';
 import { DecimalSum } from './decimal-sum.ts';
 import { QuantileSketch, type QuantileState } from './quantile-sketch.ts';
@@ -60,33 +58,6 @@ export class NumberSummary {
     this.distribution = hasDistribution ? new QuantileSketch() : null;
   }
 
-  /** Adds the only value of a span. */
-  add(value: number): void {
-    this.spanCount += 1;
-    this.count += 1;
-    if (value < this.min) this.min = value;
-    if (value > this.max) this.max = value;
-    this.#addToSum(value);
-    this.distribution?.add(value);
-  }
-
-  /** Adds the durations [start, end), each of one span. They are integers, and not negative. */
-  addDurations(durationsNs: Float64Array, start: number, end: number): void {
-    let [min, max, sum] = [Infinity, 0, 0];
-    for (let position = start; position < end; position += 1) {
-      const durationNs = durationsNs[position] as number;
-      if (durationNs < min) min = durationNs;
-      if (durationNs > max) max = durationNs;
-      sum += durationNs;
-    }
-    this.spanCount += end - start;
-    this.count += end - start;
-    this.#extend(min, max);
-    if (Number.isSafeInteger(sum)) this.#addToSum(sum);
-    else for (const durationNs of durationsNs.subarray(start, end)) this.#addToSum(durationNs);
-    this.distribution?.addRange(durationsNs, start, end);
-  }
-
   /** Adds the values of one span or, without `isNewSpan`, values that count toward no further span. */
   addAll(amounts: readonly Amount[], isNewSpan = true): void {
     if (amounts.length > 0 && isNewSpan) this.spanCount += 1;
@@ -106,18 +77,6 @@ export class NumberSummary {
     else this.#decimalSum.add(amount);
     this.hasRoundedValues ||= 'rounded' in amount || !fitsDouble(amount);
     return 'rounded' in amount ? amount.rounded : toNearestDouble(amount);
-  }
-
-  /** Adds durations from rollups. Afterward, only the percentiles are meaningful. */
-  addHistogram({ buckets, counts, longestNs }: DurationHistogram): void {
-    this.#extend(0, longestNs);
-    for (let i = 0; i < buckets.length; i += 1) {
-      const [bucket, count] = [buckets[i] as number, counts[i] as number];
-      const middleNs = bucket === 0 ? 0 : (getBucketUpperBoundNs(bucket - 1) + getBucketUpperBoundNs(bucket)) / 2;
-      this.distribution?.addEstimate(middleNs, count);
-      this.spanCount += count;
-      this.count += count;
-    }
   }
 
   #extend(min: ExactNumber, max: ExactNumber): void {

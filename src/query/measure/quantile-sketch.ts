@@ -12,10 +12,6 @@ const pageSize = 1 << pageBits;
 /** The mantissa bits in the high word of a double that do not select the bucket. */
 const droppedBits = 20 - pageBits;
 const droppedMask = (1 << droppedBits) - 1;
-const minDenseValues = 128;
-/** Both cover all positive doubles, and are zero between calls of `addRange`. */
-const usedDensePages = new Uint8Array(2_048);
-const denseCounts = new Int32Array(pageSize * usedDensePages.length);
 const scratch = new DataView(new ArrayBuffer(8));
 
 function toSketchBucket(value: number): number {
@@ -51,36 +47,11 @@ export class QuantileSketch {
 
   add(value: number): void {
     if (this.#pages === null && this.#values.length < limits.exactPercentileValuesMax) this.#values.push(value);
-    else this.addEstimate(value, 1);
-  }
-
-  /** Adds values[start, end), none of which may be negative. */
-  addRange(values: Float64Array, start: number, end: number): void {
-    let position = start;
-    for (; position < end && this.#pages === null; position += 1) this.add(values[position] as number);
-    if (end - position < minDenseValues) for (; position < end; position += 1) this.add(values[position] as number);
-    else this.#addDense(new Int32Array(values.buffer, values.byteOffset + 8 * position, 2 * (end - position)));
-  }
-
-  /** Counts the buckets in an array first, which saves looking up the page of each value. */
-  #addDense(words: Int32Array): void {
-    const [counts, isPageUsed] = [denseCounts, usedDensePages];
-    for (let word = 0; word < words.length; word += 2) {
-      const high = words[word + 1] as number;
-      const bucket = (high >> droppedBits) + (((high & droppedMask) | (words[word] as number)) === 0 ? 0 : 1);
-      counts[bucket] = (counts[bucket] as number) + 1;
-      isPageUsed[bucket >> pageBits] = 1;
-    }
-    for (let page = isPageUsed.indexOf(1); page >= 0; page = isPageUsed.indexOf(1, page)) {
-      const [sums, first] = [this.#getPage(page), page * pageSize];
-      for (let i = 0; i < pageSize; i += 1) sums[i] = (sums[i] as number) + (counts[first + i] as number);
-      counts.fill(0, first, first + pageSize);
-      isPageUsed[page] = 0;
-    }
+    else this.#addEstimate(value, 1);
   }
 
   /** Makes the sketch inexact. */
-  addEstimate(value: number, count: number): void {
+  #addEstimate(value: number, count: number): void {
     const bucket = toSketchBucket(value);
     const counts = this.#getPage(bucket >> pageBits);
     counts[bucket & (pageSize - 1)] = (counts[bucket & (pageSize - 1)] as number) + count;
@@ -89,7 +60,7 @@ export class QuantileSketch {
   #getPage(page: number): number[] {
     if (this.#pages === null) {
       this.#pages = new Map();
-      for (const value of this.#values) this.addEstimate(value, 1);
+      for (const value of this.#values) this.#addEstimate(value, 1);
       this.#values = [];
     }
     let counts = this.#pages.get(page);

@@ -20,7 +20,6 @@ import { findGridStep } from '../scan/step-grid.ts';
 import { createStepsWithin } from '../scan/time-steps.ts';
 import { caveats, createHashDescriber } from './caveats.ts';
 import { costOperand, type MeasureQuery } from './measure-plan.ts';
-import { getNumberSummary } from './measure-reader.ts';
 import type { MeasureTable } from './measure-table.ts';
 
 /** A price times a token count has a rounding error, which would make the sum depend on the order of the calls. */
@@ -36,13 +35,16 @@ export function tabulateCost(
   const calls = toCallSelection(traces) ?? { condition: getPrimarySpanCondition(traces), traces };
   const readers = plan.keys.map((key) => createCallKeyReader(key, table, roots));
   const steps = createStepsWithin(time, Number((time.toNs - time.fromNs) / nsPerMs) + 1);
+  const position = plan.numbers.findIndex(({ operand }) => operand === costOperand);
   const sink: ConstructorParameters<typeof ModelCallCounter>[1] = {
     addCall({ cost, unpriced }, _step, call) {
       if (unpriced.calls > 0) table.caveats.add(caveats.unpricedCalls);
       if (cost === null || !Number.isFinite(cost)) return;
-      const rowId = table.toRowId(readers.map((read) => read(call)));
-      const tally = table.addSpans(rowId, findGridStep(plan.grid, call.spans[0].startNs), 0, false);
-      getNumberSummary(plan, tally, costOperand).addAll([Number(cost.toFixed(costDecimals))], false);
+      const rows = table.openRows(
+        readers.map((read) => read(call)),
+        findGridStep(plan.grid, call.spans[0].startNs),
+      );
+      table.addAmounts(rows, position, [Number(cost.toFixed(costDecimals))], false);
     },
   };
   const counter = new ModelCallCounter({ calls, steps, by: 'model', estimateCost }, sink, () => true);

@@ -2,6 +2,7 @@
  * Reads the spans of an aggregation into a `MeasureTable`. It never samples, because a sample cannot estimate a sum of
  * amounts, an extreme or a distinct count. It reads the newest spans first, and reports how far it got.
  */
+import { type Gap, mergeGaps } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { MiB, nsPerMs } from '../../common/units.ts';
 import { type Aggregated, aggregateRollups } from '../aggregate/aggregate.ts';
@@ -10,7 +11,8 @@ import { mergeProgress } from '../aggregate/merge.ts';
 import { requireArchiveSupport } from '../archive-support.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
 import { RootValues } from '../join/root-values.ts';
-import { getRootKey, selectKeyRecords } from '../language/group-key.ts';
+import { scanMatchingSpans } from '../join/scan-matching-spans.ts';
+import { selectKeyRecords } from '../language/group-key.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../language/query-rewrites.ts';
 import { combineOperands, type SpanCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
@@ -27,6 +29,7 @@ import { caveats, createHashDescriber, toOmittedRecordsCaveat } from './caveats.
 import { canMeasureRollups, MeasureAggregator } from './measure-aggregator.ts';
 import {
   listPlanKeys,
+  listRootKeys,
   type MeasurePlan,
   type MeasureQuery,
   measuresCost,
@@ -36,8 +39,6 @@ import {
 import { MeasureSink } from './measure-sink.ts';
 import { MeasureTable } from './measure-table.ts';
 import { tabulateCost } from './tabulate-cost.ts';
-import { type Gap, mergeGaps } from '../../common/gaps.ts';
-import { scanMatchingSpans } from '../join/scan-matching-spans.ts';
 
 export interface TabulationRequest extends MeasureQuery {
   /** Receives the table before a scan of this process fills it. */
@@ -71,7 +72,7 @@ export async function tabulateSpans(view: SearchOptions, query: TabulationReques
     estimateScanBytes(query.time, view) > limits.aggregateScanBytesMax;
   let tabulation = prefersRollups ? await tabulateRollups(view, query, plan) : null;
   if (tabulation === null) {
-    const table = new MeasureTable(plan, view.memory);
+    const table = new MeasureTable(plan, { memory: view.memory });
     const halfTimeMs = (view.clock.monotonicMs() + view.deadlineMs) / 2;
     const isDone = (): boolean => {
       // Sketches alone are faster, and a complete estimate is more useful than an exact count of some of the spans.
@@ -80,7 +81,10 @@ export async function tabulateSpans(view: SearchOptions, query: TabulationReques
       return table.hasOverflowed;
     };
     query.onScan?.(table);
-    tabulation = await scanIntoTable(markOmittedRecords(view, table), query, table, isDone);
+    tabulation = await scanIntoTable(markOmittedRecords(view, table), query, table, isDone).catch((error: unknown) => {
+      table.release();
+      throw error;
+    });
   }
   const { table } = tabulation;
   table.settle();
@@ -110,7 +114,7 @@ async function tabulateRollups(view: ReadView, query: MeasureQuery, plan: Measur
   const request = { condition: getPrimarySpanCondition(traces), grid, steps };
   const tables: MeasureTable[] = [];
   const result = await aggregateRollups(view, request, () => {
-    const table = new MeasureTable(plan, view.memory);
+    const table = new MeasureTable(plan, { memory: view.memory });
     tables.push(table);
     return new MeasureAggregator(table);
   });
@@ -139,7 +143,7 @@ async function scanIntoTable(
     traces === query.traces || measuredRecords === undefined
       ? measuredRecords
       : combineOperands('or', [measuredRecords, condition]);
-  const sink = new MeasureSink(table, { condition, readRoot: roots?.read });
+  const sink = new MeasureSink(table, { condition, roots, isCached: query.isCached });
   const matcher = view.remote && compileSpanCondition(condition);
   function* onTrace(spans: readonly SpanSlice[]): Generator<void, void, void> {
     if (matcher !== undefined && (yield* hasDifferingCopies(spans, matcher, time)))
@@ -169,16 +173,16 @@ async function scanIntoTable(
 
 /** Returns undefined if the plan has no key of the root span. */
 function createRootValues(table: MeasureTable): RootValues | undefined {
-  const keys = listPlanKeys(table.plan).flatMap((key) => {
-    const rootKey = getRootKey(key);
-    return rootKey === null ? [] : { rootKey, describeHash: createHashDescriber(key, rootKey) };
-  });
+  const keys = listRootKeys(table.plan);
   if (keys.length === 0) return undefined;
+  const describers = keys.map(({ key, rootKey }) => createHashDescriber(key, rootKey));
   return new RootValues(
     keys.map(({ rootKey }) => rootKey),
     {
       onValue: (position, scope) =>
-        void table.caveats.add((keys[position] as (typeof keys)[number]).describeHash(scope)),
+        void table.caveats.add((describers[position] as (typeof describers)[number])(scope)),
+      namedKeys: keys.map(({ key }) => key),
+      onCaveat: (caveat) => void table.caveats.add(caveat),
       onForeignRoot: () => void table.caveats.add(caveats.foreignRoots),
     },
   );

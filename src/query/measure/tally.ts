@@ -1,7 +1,12 @@
-/** The unit of an aggregation's state. Cells send `TallyState` to gateways, so it is a wire format. */
+/** The summaries of a listed group, as a report reads them. Cells send `TallyState` to gateways, so it is a wire format. */
 import { DistinctSketch, type DistinctState } from './distinct-sketch.ts';
-import type { MeasurePlan } from './measure-plan.ts';
 import { type NumberState, NumberSummary } from './number-summary.ts';
+
+/** The accumulators of each group. */
+export interface TallyLayout {
+  readonly numbers: readonly { readonly hasDistribution: boolean }[];
+  readonly distinctCount: number;
+}
 
 export type TallyState = readonly [spans: number, errors: number, readonly NumberState[], readonly DistinctState[]];
 
@@ -12,15 +17,14 @@ const noSummaries: readonly never[] = [];
 export class Tally {
   spans = 0;
   errors = 0;
-  /** The sets of `DistinctValues` that receive the values of these spans. */
-  valueSets: readonly number[] = noSummaries;
   readonly numbers: readonly NumberSummary[];
   readonly distincts: readonly DistinctSketch[];
 
-  constructor({ numbers, distincts }: MeasurePlan) {
+  constructor({ numbers, distinctCount }: TallyLayout) {
     this.numbers =
       numbers.length === 0 ? noSummaries : numbers.map(({ hasDistribution }) => new NumberSummary(hasDistribution));
-    this.distincts = distincts.length === 0 ? noSummaries : distincts.map(() => new DistinctSketch());
+    this.distincts =
+      distinctCount === 0 ? noSummaries : Array.from({ length: distinctCount }, () => new DistinctSketch());
   }
 
   get state(): TallyState {

@@ -1,48 +1,65 @@
 /**
- * The log records on which the result of a span scan depends (rule S6 in docs/protocol.md). A query scans for them once.
- * Only the spans of their traces are then assembled, for a hash join, and all other spans stay in columns.
+ * The log records on which the result of a span scan depends (rule S6 in docs/protocol.md). A query first scans their
+ * columns for their traces and values. Only the spans of those traces that a record may change are assembled, for a
+ * hash join, and all other spans stay in columns.
  *
- * If the records exceed the memory limit, only their trace IDs are kept, and the records of each group of blocks are
- * found through the trace index. If even the scan costs too much, every trace is looked up in that way. Records without
- * a span are ignored, because a scan counts spans.
+ * The records themselves are read once a span needs them. For a few spans, or if all records exceed the memory limit,
+ * they are found through the trace index. If even the first scan costs too much, every trace is looked up in that way.
+ * Records without a span are ignored, because a scan counts spans.
  */
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { KiB, MiB } from '../../common/units.ts';
-import { traceIdBytes } from '../../otlp/constants.ts';
-import { RecordJoiner } from '../../otlp/logs/record-joiner.ts';
 import { projectRecord } from '../../otlp/logs/project-record.ts';
+import { RecordJoiner } from '../../otlp/logs/record-joiner.ts';
 import { recordScopeMarker } from '../../otlp/logs/stored-record.ts';
 import { encodeProvenance, readProvenance } from '../../otlp/provenance.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import { BoundedCache } from '../../platform/bounded-cache.ts';
 import { runWaitingJob, type WaitingJob, waitFor } from '../../platform/waiting-job.ts';
-import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { LogIndex } from '../../raft/types.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { hasIndexInRange } from '../../store/log/sorted-indexes.ts';
-import { FieldBuffer } from '../../store/packs/field-buffer.ts';
+import { sumCounts } from '../counts.ts';
 import type { OmittedRecordsHandler } from '../joined-records.ts';
 import type { SpanCondition } from '../language/query.ts';
-import { everyRecord } from '../language/record-condition.ts';
+import { everyRecord, isPlaceholderTest, readsRecordScope } from '../language/record-condition.ts';
 import type { ReadView, ViewWindow } from '../read-view.ts';
 import { toCacheKey } from '../tasks/cache-key.ts';
+import type { TraceDiversion } from '../tasks/scan-protocol.ts';
 import { type AssembledSpans, visitAssembledSpans } from '../tasks/span-batch.ts';
 import { TraceIdSet } from '../tasks/trace-id-set.ts';
 import { allTime, type TimeRangeNs } from '../time-range.ts';
 import { computeSpanKey } from './block-spans.ts';
 import type { CandidateBlock } from './candidate-blocks.ts';
-import { estimateSpanBytes, type RecordScan, scanRecordsWithinBudget } from './record-windows.ts';
+import {
+  estimateSpanBytes,
+  type RecordColumnScan,
+  type RecordScan,
+  scanRecordColumns,
+  scanRecordsWithinBudget,
+} from './record-windows.ts';
 import type { SpanVisitor } from './span-slice.ts';
+import { toSingleStepGrid } from './step-grid.ts';
+import { TraceValueSink } from './trace-value-sink.ts';
 
 export interface RecordOverlay {
   /** The traces that have a record. Null if any trace may have one. */
   readonly traceIds: TraceIdSet | null;
   /** Whether a block may hold one of those traces. */
   readonly affects: (block: Pick<CandidateBlock, 'window' | 'index'>) => boolean;
-  /** Whether all records are in memory. */
-  readonly isLoaded: boolean;
-  /** Returns a joiner with at least the records of these spans. Throws `unavailable` if they exceed the memory limit. */
-  readonly getJoiner: (spans: readonly AssembledSpans[]) => WaitingJob<Pick<RecordJoiner, 'join'>>;
+  /** The values of the records by trace. Null unless only their values of some attributes matter. */
+  readonly recordedValues: TraceDiversion['recordedValues'];
+  /** Returns false once it is known that the records cannot all be loaded. */
+  readonly fitsInMemory: () => boolean;
+  /**
+   * Returns a joiner with at least the records of these spans. Throws `unavailable` if they exceed the memory limit.
+   * With `mayGiveUp`, it returns null if not all records fit, so that the caller can try fewer spans.
+   */
+  readonly getJoiner: (
+    spans: readonly AssembledSpans[],
+    options: { readonly mayGiveUp: boolean },
+  ) => WaitingJob<Pick<RecordJoiner, 'join'> | null>;
 }
 
 interface RecordSelection {
@@ -50,12 +67,13 @@ interface RecordSelection {
   readonly spanTime: TimeRangeNs;
 }
 
-/** A field is null if computing it would cost too much. */
-interface ScannedRecords {
-  readonly joiner: RecordJoiner | null;
-  readonly traceIds: TraceIdSet | null;
+/** What a query knows about some records. The first three fields are null if computing them would cost too much. */
+interface ScannedRecords extends Pick<RecordOverlay, 'traceIds' | 'recordedValues'> {
   /** The blocks that may hold the traces, by log. */
   readonly blocks: ReadonlyMap<string, ReadonlySet<LogIndex>> | null;
+  all: RecordJoiner | 'not-loaded' | 'too-large';
+  /** The number of spans whose records have been looked up. */
+  lookupCount: number;
 }
 
 /** Loading one record takes about as long as looking up this many stored bytes of spans. */
@@ -65,9 +83,10 @@ const minOutlierBudget = 2_000;
 /** Looking a trace up in the index takes about as long as probing the trace IDs of this many stored bytes of spans. */
 const spanBytesPerLookup = 256 * KiB;
 const minLookupBudget = 64;
-const maxTraceIdBytes = 32 * MiB;
+const maxTraceValueBytes = 64 * MiB;
+/** Looking up the records of one span takes about as long as loading those of this many traces. */
+const loadedTracesPerLookup = 32;
 const lookupConcurrency = 16;
-const idsPerYield = 4_096;
 
 /** Keyed by an object that lives as long as the query. The views of a long query share their progress. */
 const recordsByQuery = new WeakMap<object, BoundedCache<string, ScannedRecords>>();
@@ -75,7 +94,7 @@ const recordsByQuery = new WeakMap<object, BoundedCache<string, ScannedRecords>>
 /** `scan` finds the records that meet the condition, at any time. Resolves with null if no record matches. */
 export async function loadRecordOverlay(
   view: ReadView,
-  scan: RecordScan,
+  scan: RecordColumnScan,
   selection: RecordSelection,
 ): Promise<RecordOverlay | null> {
   const query = view.progress ?? view.memory;
@@ -83,18 +102,30 @@ export async function loadRecordOverlay(
   recordsByQuery.set(query, cache);
   const { condition, spanTime } = selection;
   const key = toCacheKey([view.visibility.cacheKey, condition === everyRecord ? null : condition, spanTime]);
-  const records = (key === null ? null : cache.get(key)) ?? (await scanRecords(view, scan, selection));
-  const { joiner, traceIds, blocks } = records;
-  if (key !== null) cache.set(key, records, key.length + (joiner?.bytes ?? 0) + (traceIds?.ids.buffer.byteLength ?? 0));
+  const records = (key === null ? null : cache.get(key)) ?? (await scanRecordTraces(view, scan, selection));
+  const { traceIds, recordedValues, blocks } = records;
+  const remember = (): void => {
+    const joinerBytes = typeof records.all === 'string' ? 0 : records.all.bytes;
+    const traceBytes = (traceIds?.ids.buffer.byteLength ?? 0) + (recordedValues?.bytes.length ?? 0);
+    if (key !== null) cache.set(key, records, key.length + joinerBytes + traceBytes);
+  };
+  remember();
   if (traceIds?.size === 0) return null;
-  joiner?.rewind();
-  const lookUpRecords = createRecordLookup(view, scan, listAttributeKeys(selection.condition));
+  if (typeof records.all !== 'string') records.all.rewind();
+  const lookUpRecords = createRecordLookup(view, scan, listAttributeKeys(condition));
   return {
     traceIds,
+    recordedValues,
     affects: ({ window, index }) => blocks === null || blocks.get(window.log)?.has(index) === true,
-    isLoaded: joiner !== null,
-    *getJoiner(spans) {
-      const source = joiner ?? (yield* lookUpRecords(spans));
+    fitsInMemory: () => records.all !== 'too-large',
+    *getJoiner(spans, { mayGiveUp }) {
+      records.lookupCount += sumCounts(spans.map(({ entryTimesMs }) => entryTimesMs.length));
+      if (records.all === 'not-loaded' && records.lookupCount * loadedTracesPerLookup > (traceIds?.size ?? 0)) {
+        records.all = (yield* waitFor(loadAllRecords(view, scan, selection))) ?? 'too-large';
+        remember();
+      }
+      if (records.all === 'too-large' && mayGiveUp) return null;
+      const source = typeof records.all === 'string' ? yield* lookUpRecords(spans) : records.all;
       return view.onOmittedRecords === undefined ? source : tolerateOmissions(source, view.onOmittedRecords);
     },
   };
@@ -110,45 +141,65 @@ const tolerateOmissions = (joiner: RecordJoiner, onOmitted: OmittedRecordsHandle
   },
 });
 
-async function scanRecords(
+/** Leaves half of the time for the spans. */
+function computeDeadlineMs({ clock, progress, deadlineMs }: ReadView): number {
+  const nowMs = clock.monotonicMs();
+  return nowMs + Math.min(progress === undefined ? limits.searchStreamMs : Infinity, deadlineMs - nowMs) / 2;
+}
+
+async function scanRecordTraces(
+  view: ReadView,
+  scan: RecordColumnScan,
+  { condition, spanTime }: RecordSelection,
+): Promise<ScannedRecords> {
+  const tests = condition.kind === 'or' ? condition.operands : [condition];
+  const areValuesEnough = tests.every(
+    (test) => test.kind === 'attribute' && !isPlaceholderTest(test) && !readsRecordScope(test),
+  );
+  const keys = areValuesEnough ? [...(listAttributeKeys(condition) ?? [])] : [];
+  const sink = new TraceValueSink(
+    toSingleStepGrid(allTime),
+    keys.map((name) => ({ kind: 'record-attribute', name })),
+  );
+  const shouldStop = (): boolean => sink.memoryBytes > maxTraceValueBytes;
+  if (!(await scanRecordColumns(view, scan, sink, { spanTime, deadlineMs: computeDeadlineMs(view), shouldStop })))
+    return { traceIds: null, recordedValues: null, blocks: null, all: 'too-large', lookupCount: 0 };
+  const { traceIds, ...values } = await view.executor.run(sink.collect());
+  const isLookupCheaper =
+    traceIds.size <= minLookupBudget || traceIds.size <= (await estimateSpanBytes(view, spanTime)) / spanBytesPerLookup;
+  const blocks = isLookupCheaper ? await findTraceBlocks(view, traceIds) : null;
+  return {
+    traceIds,
+    recordedValues: keys.length === 0 ? null : { ...values, keys },
+    blocks,
+    all: 'not-loaded',
+    lookupCount: 0,
+  };
+}
+
+/** Resolves with null if the records take too much memory or time. */
+async function loadAllRecords(
   view: ReadView,
   scan: RecordScan,
   { condition, spanTime }: RecordSelection,
-): Promise<ScannedRecords> {
-  const [collector, ids] = [new RecordCollector(listAttributeKeys(condition)), new FieldBuffer(KiB)];
-  const startMs = view.clock.monotonicMs();
+): Promise<RecordJoiner | null> {
+  const collector = new RecordCollector(listAttributeKeys(condition));
+  const deadlineMs = computeDeadlineMs(view);
   const reservation = view.recordMemory?.reserve();
   const state = { isFull: false };
-  const budgetMs = Math.min(view.progress === undefined ? limits.searchStreamMs : Infinity, view.deadlineMs - startMs);
   const isComplete = await scanRecordsWithinBudget(view, {
     spanTime,
     scans: [{ scan, time: allTime }],
     getMaxOutliers: (spanBytes) => minOutlierBudget + spanBytes / spanBytesPerRecord,
-    // Leave half of the time for the spans.
-    shouldStop: () => ids.length > maxTraceIdBytes || view.clock.monotonicMs() >= startMs + budgetMs / 2,
+    shouldStop: () => state.isFull || view.clock.monotonicMs() >= deadlineMs,
     visitRecord(scope, bytes, fields) {
-      if (!state.isFull) collector.add(scope, bytes, fields);
-      state.isFull ||= collector.isFull || reservation?.tryResize(collector.joiner.bytes) === false;
-      ids.reserve(traceIdBytes);
-      ids.putBytes(bytes, fields.traceIdOffset, traceIdBytes);
+      collector.add(scope, bytes, fields);
+      state.isFull = collector.isFull || reservation?.tryResize(collector.joiner.bytes) === false;
     },
   });
-  if (!isComplete || state.isFull) reservation?.release();
-  if (!isComplete) return { joiner: null, traceIds: null, blocks: null };
-  const traceIds = await view.executor.run(buildTraceIdSet(ids));
-  const isLookupCheaper =
-    traceIds.size <= minLookupBudget || traceIds.size <= (await estimateSpanBytes(view, spanTime)) / spanBytesPerLookup;
-  const blocks = isLookupCheaper ? await findTraceBlocks(view, traceIds) : null;
-  return { joiner: state.isFull ? null : collector.joiner, traceIds, blocks };
-}
-
-function* buildTraceIdSet({ bytes, length }: FieldBuffer): Generator<void, TraceIdSet, void> {
-  const traceIds = new TraceIdSet(length / traceIdBytes);
-  for (let position = 0; position < length / traceIdBytes; position += 1) {
-    traceIds.add(bytes, position * traceIdBytes);
-    if (position % idsPerYield === 0) yield;
-  }
-  return traceIds;
+  if (isComplete) return collector.joiner;
+  reservation?.release();
+  return null;
 }
 
 function createRecordLookup(

@@ -4,12 +4,15 @@
  * the caller starts from the spans instead, and finds their records through the trace index.
  */
 import { MiB, nsPerMs } from '../../common/units.ts';
+import { runWaitingJob, type WaitingJob } from '../../platform/waiting-job.ts';
 import { sumCounts } from '../counts.ts';
 import { compilePruner } from '../filter/pruning.ts';
 import { everySpan } from '../language/query.ts';
 import type { ReadView, ScanWindow, ViewWindow } from '../read-view.ts';
 import { allTime, getStartUpperBound, type TimeRangeNs, toRecordTimeRange } from '../time-range.ts';
 import { type CandidateBlock, estimateBlockBytes, findCandidateBlocks, groupBlocks } from './candidate-blocks.ts';
+import { runScanLoop, type RunVisitor } from './scan-loop.ts';
+import type { SpanSink } from './span-sink.ts';
 import type { SpanVisitor } from './span-slice.ts';
 
 /** A `SpanScan` of stored records. */
@@ -17,6 +20,17 @@ export interface RecordScan {
   readonly findCandidates: (window: ViewWindow) => Promise<CandidateBlock[]>;
   readonly pruneByRuns: (blocks: readonly CandidateBlock[]) => Promise<CandidateBlock[]>;
   readonly visit: (blocks: readonly CandidateBlock[], visitRecord: SpanVisitor) => Promise<void>;
+}
+
+/** The further members of a `SpanScan` that a scan of columns needs. */
+export interface RecordColumnScan extends RecordScan {
+  readonly waveSize: number;
+  readonly createRunVisitor: (sink: SpanSink, deadlineMs: number) => RunVisitor | null;
+  readonly visitWave: (
+    groups: readonly (readonly CandidateBlock[])[],
+    sink: SpanSink,
+    deadlineMs: number,
+  ) => WaitingJob<number>;
 }
 
 /**
@@ -87,4 +101,47 @@ export async function scanRecordsWithinBudget(view: ReadView, plan: RecordScanPl
       if (isOverBudget()) return false;
     }
   return true;
+}
+
+/**
+ * Like `scanRecordsWithinBudget`, for a sink that reads columns, and so has no cost per record. Resolves with false if it
+ * gave up.
+ */
+export async function scanRecordColumns(
+  view: ReadView,
+  scan: RecordColumnScan,
+  sink: SpanSink,
+  {
+    spanTime,
+    deadlineMs,
+    shouldStop,
+  }: { readonly spanTime: TimeRangeNs; readonly deadlineMs: number; readonly shouldStop: () => boolean },
+): Promise<boolean> {
+  const windows = listRecordWindows(view, spanTime);
+  const outside = new Set<ViewWindow>(
+    windows.filter(({ times }) => getStartUpperBound(times, spanTime, 'records') === null),
+  );
+  // Reading the summary of a window, or its part of a run index, also takes time.
+  let remainingBytes = minScannedBytes - sumCounts(Array.from(outside, ({ bytes }) => bytes)) / scanSpeedup;
+  if (outside.size > 0) remainingBytes += scanSpeedup * (await estimateSpanBytes(view, spanTime));
+  const isOverBudget = (): boolean => remainingBytes < 0 || view.clock.monotonicMs() >= deadlineMs || shouldStop();
+  const rest = await runScanLoop({
+    scan: {
+      get waveSize() {
+        return scan.waveSize;
+      },
+      async findCandidates(window) {
+        const blocks = await scan.findCandidates(window);
+        if (outside.has(window)) remainingBytes -= sumCounts(blocks.map(estimateBlockBytes));
+        return blocks;
+      },
+    },
+    grouping: 'read',
+    windows,
+    getBoundNs: ({ boundNs }) => boundNs,
+    runs: scan.createRunVisitor(sink, deadlineMs),
+    visitWave: (groups) => runWaitingJob(view.executor, scan.visitWave(groups, sink, deadlineMs)),
+    shouldStop: isOverBudget,
+  });
+  return rest === null && !shouldStop();
 }

@@ -1,36 +1,22 @@
 /**
- * The main thread's side of scans that read run indexes. A run is one task, and needs neither the summaries of its
- * windows nor an object for each block. Whatever the index does not cover is left to the scan of packs.
+ * The main thread's side of scans that read run indexes. A *batch* of runs is one task, and needs neither the
+ * summaries of its windows nor an object for each block. Whatever the index does not cover is left to the scan of packs.
  */
 import { type WaitingJob, waitFor } from '../../platform/waiting-job.ts';
+import { mix32 } from '../../store/blocks/fingerprint.ts';
 import type { EntryRange } from '../../store/packs/pack-format.ts';
 import type { ViewWindow } from '../read-view.ts';
-import type { ColumnTask } from '../tasks/column-task.ts';
-import type { RunInput, TraceDiversion } from '../tasks/scan-protocol.ts';
+import type { RunOutput, TraceDiversion } from '../tasks/scan-protocol.ts';
 import { findRunEntriesTask } from '../tasks/scan-tasks.ts';
 import type { CandidateBlock } from './candidate-blocks.ts';
 import type { DuplicateFilter } from './duplicate-filter.ts';
-import type { ScanDispatcher } from './scan-dispatcher.ts';
+import type { RunRequestItem, ScanDispatcher } from './scan-dispatcher.ts';
+import type { ColumnSink } from './span-sink.ts';
 
 /** A run, and the windows whose entries a scan needs from it. */
 export interface RunGroup {
   readonly run: EntryRange;
   readonly windows: readonly ViewWindow[];
-}
-
-/** A partial result whose steps are relative to `firstStep`. */
-export interface ShiftedOutput<Output> {
-  readonly output: Output;
-  readonly firstStep?: number;
-}
-
-/** Reduces columns to partial results on workers, and merges those on the main thread. */
-export interface ColumnSink<Params = unknown, Output = unknown> {
-  readonly task: ColumnTask<Params, Output>;
-  readonly params: Params;
-  /** If true, the sink reads columns that no run index has. */
-  readonly needsPacks?: boolean;
-  merge(output: ShiftedOutput<Output>): Iterable<void>;
 }
 
 /** Per entry of a run: 1 if a scan of its pack must still visit it. Null if there is no such entry. */
@@ -43,51 +29,89 @@ interface RunScanOptions {
   readonly deadlineMs: number;
 }
 
-/** Adds the spans of runs to the sink. Merging a result overlaps with the tasks of the next runs. */
+/** The average number of runs in a batch. Each exchange with a worker costs about as much as scanning a run. */
+export const runsPerBatch = 12;
+const maxRunsPerBatch = 2 * runsPerBatch;
+
+/** Batches end at runs that their own first entry selects, so they and their cached results survive appends and trims. */
+export const endsBatch = ({ first }: EntryRange): boolean => mix32(first) % runsPerBatch === 0;
+
+/** A run of a wave, with the entries that its index can supply and those that remain for its packs. */
+interface RunPlan extends RunRequestItem {
+  readonly remaining: Uint8Array;
+}
+
+interface BatchOutcome {
+  readonly plans: readonly RunPlan[];
+  /** Null if the task was abandoned. */
+  readonly result: RunOutput<unknown> | null;
+}
+
+/** Adds the spans of runs to the sink, in the order of the groups. Merging a result overlaps with the next tasks. */
 export function* visitRuns(
   groups: readonly RunGroup[],
   sink: ColumnSink,
-  options: RunScanOptions,
+  { dispatcher, duplicates, diversion, deadlineMs }: RunScanOptions,
 ): WaitingJob<RemainingEntries[]> {
-  const pending: ReturnType<typeof scanRun>[] = [];
-  const results: RemainingEntries[] = [];
-  for (let next = 0; results.length < groups.length;) {
-    for (; next < groups.length && pending.length < options.dispatcher.concurrency; next += 1) {
-      pending.push(scanRun(groups[next] as RunGroup, sink, options));
-      // A failure is reported when its turn comes, or not at all if an earlier run has failed.
-      pending.at(-1)?.catch(() => undefined);
+  if (duplicates !== null)
+    yield* waitFor(Promise.all(groups.flatMap(({ windows }) => windows.map((window) => duplicates.load(window)))));
+  const allPlans: RunPlan[] = [];
+  const batches: RunPlan[][] = [[]];
+  for (const group of groups) {
+    const plan = planRun(group, duplicates);
+    const batch = batches.at(-1) as RunPlan[];
+    const canShareTask = batch[0] === undefined || batch[0].window.log === plan.window.log;
+    allPlans.push(plan);
+    if (plan.entryRanges.length > 0 && canShareTask) batch.push(plan);
+    else if (plan.entryRanges.length > 0) batches.push([plan]);
+    if (endsBatch(group.run) || batch.length === maxRunsPerBatch) batches.push([]);
+    yield;
+  }
+
+  const submit = (plans: readonly RunPlan[]): Promise<BatchOutcome> => {
+    const request = { task: sink.task.forRuns, params: sink.params, diversion, deadlineMs };
+    const outcome = dispatcher.runOnIndexes(request, plans).then((result) => ({ plans, result }));
+    // A failure is reported when its turn comes, or not at all if an earlier batch has failed.
+    outcome.catch(() => undefined);
+    return outcome;
+  };
+  const queue = batches.filter((batch) => batch.length > 0);
+  const pending: Promise<BatchOutcome>[] = [];
+  while (queue.length + pending.length > 0) {
+    for (const batch of queue.splice(0, Math.max(0, dispatcher.concurrency - pending.length)))
+      pending.push(submit(batch));
+    const { plans, result } = yield* waitFor(pending.shift() as Promise<BatchOutcome>);
+    const deferredEntries = result?.deferredEntries ?? plans.map(() => null);
+    if (deferredEntries.length < plans.length) pending.unshift(submit(plans.slice(deferredEntries.length)));
+    for (const [position, entries] of deferredEntries.entries()) {
+      const { remaining, entryRanges } = plans[position] as RunPlan;
+      if (entries === null) for (const [start, end] of entryRanges) remaining.fill(1, start, end);
+      else for (const entry of entries) remaining[entry] = 1;
     }
-    const { output, firstStep, remaining } = yield* waitFor(pending.shift() as ReturnType<typeof scanRun>);
-    if (output !== null) yield* sink.merge({ output, firstStep });
-    results.push(remaining.includes(1) ? remaining : null);
+    if (result === null) continue;
+    (plans[0] as RunPlan).window.segments.countScannedSpans({ columns: result.columnarSpanCount, whole: 0 });
+    if (result.output !== null) yield* sink.merge({ output: result.output, firstStep: result.firstStep });
   }
-  return results;
+  return allPlans.map(({ remaining }) => (remaining.includes(1) ? remaining : null));
 }
 
-async function scanRun({ run, windows }: RunGroup, sink: ColumnSink, options: RunScanOptions) {
-  const { dispatcher, duplicates, diversion, deadlineMs } = options;
-  const [isRequested, remaining] = [0, 1].map(() => new Uint8Array(run.last - run.first + 1)) as [
-    Uint8Array,
-    Uint8Array,
-  ];
+function planRun({ run, windows }: RunGroup, duplicates: DuplicateFilter | null): RunPlan {
+  const isRequested = new Uint8Array(run.last - run.first + 1);
+  const remaining = new Uint8Array(isRequested.length);
   for (const window of windows) {
-    const [start, end] = [Math.max(0, window.first - run.first), window.last + 1 - run.first];
-    await duplicates?.load(window);
     // Only a pack can locate the copies in a block.
-    (duplicates?.isMarked(window) === false ? remaining : isRequested).fill(1, start, end);
-    for (const index of duplicates?.listAffectedBlocks(window) ?? [])
-      if (index >= run.first && index <= run.last)
-        [isRequested[index - run.first], remaining[index - run.first]] = [0, 1];
+    const flags = duplicates?.isMarked(window) === false ? remaining : isRequested;
+    flags.fill(1, Math.max(0, window.first - run.first), window.last + 1 - run.first);
+    for (const index of duplicates?.listAffectedBlocks(window) ?? []) {
+      if (index < run.first || index > run.last) continue;
+      isRequested[index - run.first] = 0;
+      remaining[index - run.first] = 1;
+    }
   }
-  const entryRanges = listFlaggedRanges(isRequested);
-  const request = { task: sink.task.forRun, params: sink.params, diversion, entryRanges, deadlineMs };
-  const result = entryRanges.length === 0 ? null : await dispatcher.runOnIndex(request, run, windows[0] as ViewWindow);
-  if (result === null) for (const [start, end] of entryRanges) remaining.fill(1, start, end);
-  for (const entry of result?.deferredEntries ?? []) remaining[entry] = 1;
-  return { output: result?.output ?? null, firstStep: result?.firstStep ?? 0, remaining };
+  return { run, window: windows[0] as ViewWindow, entryRanges: listFlaggedRanges(isRequested), remaining };
 }
 
-function listFlaggedRanges(flags: Uint8Array): RunInput<unknown>['entryRanges'] {
+function listFlaggedRanges(flags: Uint8Array): RunRequestItem['entryRanges'] {
   const ranges: [start: number, end: number][] = [];
   for (let start = flags.indexOf(1), end = 0; start >= 0; start = flags.indexOf(1, end)) {
     end = flags.indexOf(0, start);
@@ -130,8 +154,8 @@ export class RunBlockFilter {
     const packCount = (this.#packCounts.get(run) ?? 0) + groups.length;
     this.#packCounts.set(run, packCount);
     if (packCount < minPacksPerRun || this.#flags.has(run)) return;
-    const request = { task: findRunEntriesTask, params: null, entryRanges: [] };
-    this.#flags.set(run, await this.#dispatcher.runOnIndex(request, run, groups[0]?.[0]?.window as ViewWindow));
+    const item = { run, window: groups[0]?.[0]?.window as ViewWindow, entryRanges: [] };
+    this.#flags.set(run, await this.#dispatcher.runOnIndexes({ task: findRunEntriesTask, params: null }, [item]));
   }
 }
 

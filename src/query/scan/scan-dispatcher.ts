@@ -26,10 +26,12 @@ import type {
   ScanOutcome,
   ScanSpec,
   ScanTask,
+  TaskRun,
   TraceDiversion,
 } from '../tasks/scan-protocol.ts';
 import type { AssembledSpans } from '../tasks/span-batch.ts';
 import { type CandidateBlock, findSegment, scanConcurrency } from './candidate-blocks.ts';
+import { buildDeletedFilter, type DeletedFilter } from './deleted-filter.ts';
 import type { DuplicateFilter } from './duplicate-filter.ts';
 
 /** A segment, and the blocks to scan in it. */
@@ -53,8 +55,15 @@ export interface TaskRequest<Params, Output> {
   readonly isBehind?: (fraction: number) => boolean;
 }
 
-export interface RunRequest<Params, Output> extends Pick<RunInput<Params>, 'params' | 'entryRanges'> {
+export interface RunRequestItem extends Pick<TaskRun, 'entryRanges'> {
+  readonly run: EntryRange;
+  /** A window of the run's log. */
+  readonly window: ViewWindow;
+}
+
+export interface RunRequest<Params, Output> {
   readonly task: RunTask<Params, Output>;
+  readonly params: Params;
   readonly diversion?: TraceDiversion | null;
   /** The task is abandoned at this monotonic time. */
   readonly deadlineMs?: number;
@@ -95,12 +104,19 @@ function rejectCrash(error: unknown): never {
     : error;
 }
 
+const toPortableDiversion = ({ spec, traceIds, recordedValues }: TraceDiversion): TraceDiversion => ({
+  spec,
+  traceIds,
+  recordedValues,
+});
+
 let lastScanId = 0;
 
 export class ScanDispatcher {
   readonly spec: ScanSpec;
   readonly #view: ReadView;
   readonly #duplicates: DuplicateFilter | null;
+  #deletedFilter: Promise<DeletedFilter> | null = null;
 
   constructor(view: ReadView, spec: Omit<ScanSpec, 'id'>, duplicates: DuplicateFilter | null) {
     this.#view = view;
@@ -113,41 +129,61 @@ export class ScanDispatcher {
     return tasksPerWorker * this.#view.compute.workerCount;
   }
 
-  /** Scans the index of a run in a window's log. Resolves with null if the packs must be scanned instead. */
-  async runOnIndex<Params, Output>(
-    { task, params, entryRanges, diversion = null, deadlineMs = Infinity }: RunRequest<Params, Output>,
-    run: EntryRange,
-    { packs, segments }: ViewWindow,
+  /** Scans the indexes of runs in one log. Resolves with null if the packs must be scanned instead. */
+  async runOnIndexes<Params, Output>(
+    { task, params, diversion = null, deadlineMs = Infinity }: RunRequest<Params, Output>,
+    items: readonly RunRequestItem[],
   ): Promise<Output | null> {
-    const { clock, compute, getTombstones } = this.#view;
+    const { clock, compute } = this.#view;
+    const { run: firstRun, window } = items[0] as RunRequestItem;
+    const { packs, segments } = window;
     const runs = packs?.runs;
-    if (runs?.has(run) !== true) return null;
-    const { id, first, last } = segments.getPackedSegment(run);
+    if (runs === undefined) return null;
+    let deleted: DeletedFilter | null = null;
+    while (!runs.arePurged() && deleted?.newestIndex !== this.#tombstoneIndex)
+      deleted = await this.#loadDeletedFilter();
+    if (!items.every(({ run }) => runs.has(run))) return null;
     const input: RunInput<Params> = {
       spec: this.spec,
-      diversion: diversion && { spec: diversion.spec, traceIds: diversion.traceIds },
+      diversion: diversion && toPortableDiversion(diversion),
       params,
-      run: { id, first, last },
-      entryRanges,
-      isPurged: runs.arePurged(),
-      tombstoneIndex: getTombstones()?.newestIndex ?? null,
+      runs: items.map(({ run, entryRanges }) => {
+        const { id, first, last } = segments.getPackedSegment(run);
+        return { id, first, last, entryRanges };
+      }),
+      tombstoneIndex: this.#tombstoneIndex,
+      deletedFilter: runs.arePurged() ? null : (deleted?.bits ?? null),
       cacheBytes: segments.columnCapacityBytes / compute.workerCount,
-      maxOutputBytes,
     };
     try {
       return await compute.run(task, input, {
         host: {
-          readChunks: (chunks) => runs.read(run, chunks),
+          readChunks: (requests) =>
+            Promise.all(
+              requests.map(({ position, chunks }) => runs.read((items[position] as RunRequestItem).run, chunks)),
+            ),
           findDeletedFingerprints: this.#findDeletedFingerprints,
         },
         generation: compute.generation,
         // Runs can have equal lengths, so their first entries need not spread evenly by themselves.
-        affinity: mix32(first) % laneCount,
+        affinity: mix32(firstRun.first) % laneCount,
         timeoutMs: deadlineMs - clock.monotonicMs(),
       });
     } catch (error) {
       return error instanceof TaskTimeoutError ? null : rejectCrash(error);
     }
+  }
+
+  get #tombstoneIndex(): number | null {
+    return this.#view.getTombstones()?.newestIndex ?? null;
+  }
+
+  /** The result may be out of date by the time that it is complete. */
+  async #loadDeletedFilter(): Promise<DeletedFilter> {
+    const known = await this.#deletedFilter;
+    if (known?.newestIndex === this.#tombstoneIndex) return known;
+    this.#deletedFilter = this.#view.executor.run(buildDeletedFilter(this.#view.getTombstones()));
+    return this.#deletedFilter;
   }
 
   readonly #findDeletedFingerprints: ScanHost['findDeletedFingerprints'] = async (fingerprints) => {
@@ -212,7 +248,11 @@ export class ScanDispatcher {
   ): Promise<TaskResult<Output> | null> {
     for (let units = requestedUnits; ;) {
       const outcome = await this.#submit(request, units);
-      if (outcome.kind !== 'unavailable') return outcome.kind === 'done' ? { ...outcome, units } : null;
+      if (outcome.kind === 'abandoned') return null;
+      if (outcome.kind === 'done') {
+        units[0]?.window.segments.countScannedSpans(outcome.scannedSpans);
+        return { ...outcome, units };
+      }
       // A pack has just been dropped, or is corrupt. Reading its entries finds them, or starts their repair.
       const replaced: ScanUnit[] = [];
       for (const [position, unit] of units.entries()) {
@@ -229,14 +269,14 @@ export class ScanDispatcher {
     { task, params, selectsCopies = false, diversion = null, deadlineMs, isBehind }: TaskRequest<Params, Output>,
     units: readonly ScanUnit[],
   ): Promise<ScanOutcome<Output>> {
-    const { clock, compute, getTombstones } = this.#view;
+    const { clock, compute } = this.#view;
     const cacheBytes = units.reduce(
       (bytes, { window }) => Math.min(bytes, window.segments.columnCapacityBytes),
       units.length === 0 ? 0 : Infinity,
     );
     const input: ScanInput<Params> = {
       spec: this.spec,
-      diversion: diversion && { spec: diversion.spec, traceIds: diversion.traceIds },
+      diversion: diversion && toPortableDiversion(diversion),
       params,
       segments: units.map(({ segment: { id, first, last, source }, blocks, window }) => ({
         id,
@@ -248,7 +288,7 @@ export class ScanDispatcher {
         markedBlocks: this.#duplicates?.listMarkedBlocks(blocks) ?? [],
       })),
       selectsCopies,
-      tombstoneIndex: getTombstones()?.newestIndex ?? null,
+      tombstoneIndex: this.#tombstoneIndex,
       cacheBytes: cacheBytes / compute.workerCount,
       maxOutputBytes: deadlineMs === undefined ? Infinity : maxOutputBytes,
     };

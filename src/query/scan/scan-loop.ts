@@ -6,7 +6,7 @@ import type { EntryRange } from '../../store/packs/pack-format.ts';
 import type { ReadView, ViewWindow } from '../read-view.ts';
 import { BestFirstQueue, type BoundedItem } from './best-first-queue.ts';
 import { type CandidateBlock, findHighestBound, groupBlocks } from './candidate-blocks.ts';
-import type { RemainingEntries, RunGroup } from './run-scan.ts';
+import { endsBatch, type RemainingEntries, type RunGroup, runsPerBatch } from './run-scan.ts';
 
 type BlockGroup = readonly CandidateBlock[];
 
@@ -161,7 +161,13 @@ class ScanLoopState<Window extends ViewWindow> {
 
   async #visitRuns(first: ItemOf<'run'>): Promise<void> {
     const [queue, visitor, wave] = [this.#queue, this.#loop.runs as RunVisitor, [first]];
-    while (wave.length < visitor.waveSize && queue.first?.kind === 'run') wave.push(queue.pop() as ItemOf<'run'>);
+    // A wave ends with a whole batch, unless runs are so slow that it must be shorter than one.
+    const isFull = (): boolean =>
+      wave.length >= visitor.waveSize &&
+      (visitor.waveSize < runsPerBatch / 2 ||
+        wave.length >= 4 * visitor.waveSize ||
+        endsBatch((wave.at(-1) as ItemOf<'run'>).run));
+    while (!isFull() && queue.first?.kind === 'run') wave.push(queue.pop() as ItemOf<'run'>);
     for (const [position, remaining] of (await visitor.visit(wave)).entries()) {
       const { run, windows, bytes } = wave[position] as ItemOf<'run'>;
       this.#doneBytes += bytes;

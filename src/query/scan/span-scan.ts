@@ -10,8 +10,8 @@ import { SpanFields } from '../../otlp/span-fields.ts';
 import { runWaitingJob, type WaitingJob, waitFor } from '../../platform/waiting-job.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { sumCounts } from '../counts.ts';
+import { dependsOnRecordOrigins } from '../filter/joined-matcher.ts';
 import { compilePruner, type Pruner } from '../filter/pruning.ts';
-import { isDecidedByColumns } from '../filter/segment-selector.ts';
 import { compileSpanCondition, type ScopeMatcher, type SpanMatcher } from '../filter/span-matcher.ts';
 import { toStoredRecordCondition } from '../filter/stored-record-condition.ts';
 import { assertRecordsJoined } from '../joined-records.ts';
@@ -19,18 +19,20 @@ import type { SpanCondition } from '../language/query.ts';
 import { toRecordCondition, withoutRecordTests } from '../language/record-condition.ts';
 import type { ReadView, ScanWindow, ViewWindow } from '../read-view.ts';
 import { toPortableCondition } from '../tasks/portable-condition.ts';
-import type { ScanSpec } from '../tasks/scan-protocol.ts';
+import type { ScanSpec, TraceDiversion, TraceFilter } from '../tasks/scan-protocol.ts';
 import { assembleSpansTask, findBlocksTask } from '../tasks/scan-tasks.ts';
 import { visitAssembledSpans } from '../tasks/span-batch.ts';
-import type { TraceFilter } from '../tasks/trace-filter.ts';
 import { allTime, type TimeRangeNs } from '../time-range.ts';
+import { hasPredicate } from '../vector/class-test.ts';
+import { isDecidedByColumns } from '../vector/selector.ts';
 import { type CandidateBlock, findCandidateBlocks, findSegment, groupBlocks } from './candidate-blocks.ts';
 import { DuplicateFilter } from './duplicate-filter.ts';
 import { loadRecordOverlay, type RecordOverlay } from './record-overlay.ts';
 import { listRecordWindows } from './record-windows.ts';
-import { type ColumnSink, RunBlockFilter, visitRuns } from './run-scan.ts';
+import { RunBlockFilter, visitRuns } from './run-scan.ts';
 import { ScanDispatcher, type TaskRequest, type TaskResult } from './scan-dispatcher.ts';
 import { type RunVisitor, runTrackedScanLoop } from './scan-loop.ts';
+import type { ColumnSink, SpanSink } from './span-sink.ts';
 import type { SpanVisitor } from './span-slice.ts';
 import { joinSpan } from './trace-spans.ts';
 import { computeNextWaveSize } from './wave-size.ts';
@@ -51,13 +53,6 @@ export interface SpanScanOptions {
   readonly expectedWindows?: readonly ScanWindow[];
 }
 
-/** Receives the spans of a scan, as columns where possible. */
-export interface SpanSink {
-  readonly addSpan: SpanVisitor;
-  /** Absent if the sink needs whole spans. */
-  readonly columns?: ColumnSink | undefined;
-}
-
 type BlockGroup = readonly CandidateBlock[];
 
 /** Conversions are slow and cannot be abandoned, and a wave holds their results in memory. */
@@ -69,6 +64,8 @@ interface JoinedScan extends RecordOverlay {
   readonly scan: SpanScan;
   readonly spec: ScanSpec;
   readonly matcher: SpanMatcher;
+  /** Whether the condition cannot tell a span's own attribute from an equal one of a log record. */
+  readonly ignoresRepeatedValues: boolean;
 }
 
 /** Calls other than `findCandidates` must not overlap. */
@@ -85,6 +82,7 @@ export class SpanScan {
   readonly #pruner: Pruner;
   readonly #windowPruner: WindowPruner | null;
   readonly #runFilter: RunBlockFilter;
+  readonly #visitsRecords: boolean;
   /** Null if the workers decide the condition. */
   readonly #residualMatcher: SpanMatcher | null;
   /** Null if no record can affect the result. The records are loaded on first use. */
@@ -110,6 +108,7 @@ export class SpanScan {
     this.isDecidedByColumns = portable.isExact && isDecidedByColumns(condition);
     this.#view = view;
     this.#time = time;
+    this.#visitsRecords = visitedRecords !== undefined;
     this.#pruner = compilePruner(view.visibility.restrictSpans(condition), scannedContents);
     const { packPruner } = this.#pruner;
     this.#windowPruner = packPruner && new WindowPruner(packPruner, view.codec, options.expectedWindows);
@@ -128,7 +127,24 @@ export class SpanScan {
     const overlay = await loadRecordOverlay(view, recordScan, { condition: recordCondition, spanTime: this.#time });
     if (overlay === null) return null;
     const scan = new SpanScan(view, withoutRecordTests(condition), this.#time, { contents: 'spans' }, this.duplicates);
-    return { ...overlay, scan, spec: scan.dispatcher.spec, matcher: compileSpanCondition(condition) };
+    const ignoresRepeatedValues = !hasPredicate(condition) && !dependsOnRecordOrigins(condition);
+    return {
+      ...overlay,
+      scan,
+      spec: scan.dispatcher.spec,
+      matcher: compileSpanCondition(condition),
+      ignoresRepeatedValues,
+    };
+  }
+
+  /** Without `columns`, the spans of all traces with relevant records are diverted. */
+  #toDiversion(joined: JoinedScan, columns?: ColumnSink): TraceDiversion & Pick<JoinedScan, 'affects'> {
+    const { spec, traceIds, recordedValues, affects, ignoresRepeatedValues } = joined;
+    const canKeepSpans =
+      ignoresRepeatedValues &&
+      columns !== undefined &&
+      (columns.ignoresRepeatedValues === true || !this.#visitsRecords);
+    return { spec, traceIds, affects, recordedValues: canKeepSpans ? recordedValues : null };
   }
 
   /** Resolves with a test for the blocks whose spans may have relevant log records, or with null if none has. */
@@ -173,7 +189,8 @@ export class SpanScan {
     const visitor = {
       waveSize: 1,
       visit: async (groups: Parameters<RunVisitor['visit']>[0]) => {
-        const diversion = (await this.#getJoinedScan?.()) ?? null;
+        const joined = (await this.#getJoinedScan?.()) ?? null;
+        const diversion = joined && this.#toDiversion(joined, sink.columns);
         const startMs = clock.monotonicMs();
         const options = { dispatcher, duplicates, diversion, deadlineMs };
         const remaining = await runWaitingJob(executor, visitRuns(groups, sink.columns as ColumnSink, options));
@@ -210,7 +227,7 @@ export class SpanScan {
       (group, position) =>
         position === this.waveSize ||
         // Records that are looked up must fit into memory, so that happens for one group at a time.
-        (joined?.isLoaded === false && position > 0) ||
+        (joined?.fitsInMemory() === false && position > 0) ||
         (findSegment(group[0] as CandidateBlock) === null && (conversionCount += 1) > maxConversionsPerWave),
     );
     const wave = end < 0 ? groups : groups.slice(0, end);
@@ -241,7 +258,9 @@ export class SpanScan {
       yield* this.#visitColumns([group], { addSpan, columns }, { selectsCopies });
       return;
     }
-    const results = yield* this.#dispatch({ task: assembleSpansTask, params: null, selectsCopies }, [group], addSpan);
+    const results = yield* this.#dispatch({ task: assembleSpansTask, params: null, selectsCopies }, [group], {
+      addSpan,
+    });
     const matches = matcher && toSpanTest(matcher);
     yield* visitAssembledSpans(results?.map(({ output }) => output) ?? [], (scope, bytes, fields, entryTimeMs) => {
       if (matches?.(scope, bytes, fields) !== false) addSpan(scope, bytes, fields, entryTimeMs);
@@ -254,11 +273,10 @@ export class SpanScan {
     { addSpan, columns }: { readonly addSpan: SpanVisitor; readonly columns: ColumnSink },
     options: { readonly deadlineMs?: number; readonly selectsCopies?: boolean },
   ): WaitingJob<number | null> {
-    const results = yield* this.#dispatch(
-      { task: columns.task.forPacks, params: columns.params, ...options },
-      groups,
+    const results = yield* this.#dispatch({ task: columns.task.forPacks, params: columns.params, ...options }, groups, {
       addSpan,
-    );
+      columns,
+    });
     if (results === null) return null;
     for (const { output } of results) yield* columns.merge({ output });
     return sumCounts(results.map(({ outputBytes }) => outputBytes));
@@ -268,13 +286,16 @@ export class SpanScan {
   *#dispatch<Params, Output>(
     request: TaskRequest<Params, Output>,
     groups: readonly BlockGroup[],
-    addSpan: SpanVisitor,
+    { addSpan, columns }: SpanSink,
   ): WaitingJob<TaskResult<Output>[] | null> {
     const joined = this.#getJoinedScan && (yield* waitFor(this.#getJoinedScan()));
-    const results = yield* waitFor(this.dispatcher.runAll({ ...request, diversion: joined }, groups));
+    const diversion = joined && this.#toDiversion(joined, columns);
+    const results = yield* waitFor(this.dispatcher.runAll({ ...request, diversion }, groups));
     if (joined === null || results === null) return results;
     const batches = results.flatMap(({ diverted }) => diverted ?? []);
-    const joiner = yield* joined.getJoiner(batches);
+    if (batches.every(({ entryTimesMs }) => entryTimesMs.length === 0)) return results;
+    const joiner = yield* joined.getJoiner(batches, { mayGiveUp: groups.length > 1 });
+    if (joiner === null) return null;
     const [joinedFields, matches] = [new SpanFields(), toSpanTest(joined.matcher)];
     const duplicates = request.selectsCopies === true ? null : this.duplicates;
     yield* visitAssembledSpans(batches, (scope, storedBytes, storedFields, entryTimeMs) => {

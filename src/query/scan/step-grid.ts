@@ -1,5 +1,7 @@
 /** Assigns start times to time steps, exactly to the nanosecond. */
 import { nsPerMs } from '../../common/units.ts';
+import type { TickRange } from '../../store/runs/run-format.ts';
+import { getTickStartNs } from '../../store/segments/slot-encodings.ts';
 import { intersectTimeRanges, type TimeRangeNs } from '../time-range.ts';
 import { getStepsEndMs, type TimeSteps } from './time-steps.ts';
 
@@ -54,13 +56,32 @@ export const getStepRange = (grid: StepGrid, step: number): TimeRangeNs =>
     toNs: step + 1 < grid.count ? getStepStartNs(grid, step + 1) - 1n : grid.time.toNs,
   });
 
-/** The steps in which the spans of a segment start. */
-export interface SegmentSteps {
-  readonly first: number;
-  readonly count: number;
-  /**
-   * Writes the step of each slot, relative to `first`, or a negative number if the span is outside the time range. Null
-   * if all spans are inside it, and in the same step.
-   */
-  readonly write: ((target: Int32Array) => void) | null;
+export interface LocalGrid {
+  readonly grid: StepGrid;
+  /** The step of the original grid that is step 0 of this one. */
+  readonly firstStep: number;
+}
+
+/**
+ * Restricts a grid to the start times of some runs. Its time range is empty if they have none of its times. The result
+ * stays the same when the time range moves by whole steps, unless one of its ends cuts the runs, so it can be part of a
+ * cache key.
+ */
+export function localizeGrid(grid: StepGrid, starts: readonly TickRange[]): LocalGrid {
+  const ranges = starts
+    .map(({ min, max }) =>
+      intersectTimeRanges(grid.time, { fromNs: getTickStartNs(min), toNs: getTickStartNs(max + 1) - 1n }),
+    )
+    .filter(({ fromNs, toNs }) => fromNs <= toNs);
+  if (ranges.length === 0) return { firstStep: 0, grid: toSingleStepGrid({ fromNs: 1n, toNs: 0n }) };
+  const time = ranges.reduce((a, b) => ({
+    fromNs: a.fromNs < b.fromNs ? a.fromNs : b.fromNs,
+    toNs: a.toNs > b.toNs ? a.toNs : b.toNs,
+  }));
+  const firstStep = findGridStep(grid, time.fromNs);
+  const count = findGridStep(grid, time.toNs) - firstStep + 1;
+  if (count === 1) return { firstStep, grid: toSingleStepGrid(time) };
+  const originNs = getStepStartNs(grid, firstStep);
+  const startsNs = grid.startsNs?.slice(firstStep, firstStep + count);
+  return { firstStep, grid: { originNs, stepNs: grid.stepNs, count, time, ...(startsNs && { startsNs }) } };
 }

@@ -4,13 +4,13 @@ import { SpanFields } from '../../otlp/span-fields.ts';
 import type { WaitingJob } from '../../platform/waiting-job.ts';
 import { getScope } from '../../store/blocks/scope-table.ts';
 import { FieldBuffer } from '../../store/packs/field-buffer.ts';
-import type { Pack } from '../../store/packs/pack.ts';
 import { PackedBlock } from '../../store/packs/packed-block.ts';
-import { maybe, no, toVerdictArray, yes } from '../filter/slot-verdicts.ts';
+import type { Pack } from '../../store/packs/pack.ts';
 import type { ScopeMatcher, SpanMatcher } from '../filter/span-matcher.ts';
 import type { SpanVisitor } from '../scan/span-slice.ts';
 import type { TimeRangeNs } from '../time-range.ts';
-import type { Selection } from './selection.ts';
+import { maybe, no, yes } from '../vector/vector-constants.ts';
+import { type Selection, toVerdictArray } from './selection.ts';
 
 const spansPerYield = 32;
 /** Bounds the buffer for assembled spans. */
@@ -18,6 +18,8 @@ const maxBufferBytes = 32 * KiB;
 
 /** Reuses its buffers, so calls must not overlap. */
 export class AssemblyScan {
+  /** The number of spans that have been assembled. */
+  assembledCount = 0;
   readonly #matcher: SpanMatcher | null;
   readonly #time: TimeRangeNs;
   readonly #fields = new SpanFields();
@@ -88,6 +90,7 @@ export class AssemblyScan {
     if (buffer.length > maxBufferBytes / 2) buffer.length = 0;
     const start = buffer.length;
     assembler.writeSpan(row, buffer);
+    this.assembledCount += 1;
     if (start === 0 || this.#spanBytes.buffer !== buffer.bytes.buffer) this.#spanBytes = buffer.bytes.subarray();
     const fields = this.#fields;
     fields.read(this.#spanBytes, start, buffer.length);

@@ -1,22 +1,20 @@
 /** What a worker keeps between the tasks of a scan, and between scans. */
 import { BoundedCache } from '../../platform/bounded-cache.ts';
 import type { TaskContext } from '../../platform/compute.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { Arena } from '../../store/packs/arena.ts';
 import type { Pack } from '../../store/packs/pack.ts';
 import { ColumnCache } from '../../store/segments/column-cache.ts';
 import type { ScanColumnCache } from '../../store/segments/segment.ts';
-import {
-  combineSelectors,
-  compileScopeSelector,
-  compileSegmentSelector,
-  type SegmentSelector,
-} from '../filter/segment-selector.ts';
-import type { SlotVerdicts } from '../filter/slot-verdicts.ts';
 import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
+import { compileScopeMatchers } from '../vector/class-test.ts';
+import { ScopeClassifier } from '../vector/scope-classifier.ts';
+import { compileScopedSelector, type Selector } from '../vector/selector.ts';
 import { Visibility } from '../visibility.ts';
 import { toCacheKey } from './cache-key.ts';
 import { fromPortableCondition } from './portable-condition.ts';
 import type { ScanSpec } from './scan-protocol.ts';
+import type { SlotVerdicts } from './selection.ts';
 
 /** A scan that is evicted between two of its tasks is compiled again. */
 const maxCompiledScans = 8;
@@ -27,24 +25,33 @@ const maxOpenPacks = 4;
 const resultShare = 1 / 4;
 
 export class CompiledScan {
-  readonly select: SegmentSelector;
+  readonly select: Selector;
   /** Null if the condition is inexact. */
   readonly matcher: SpanMatcher | null;
   readonly columns: ScanColumnCache;
   readonly results: ScanColumnCache;
   readonly recentVerdicts = new BoundedCache<number, SlotVerdicts>(maxRememberedSegments);
-  readonly usedRunColumns = new Set<string>();
   /** Equal for scans that select the same spans, apart from their time range. Null if it cannot be computed. */
   readonly selectionKey: string | null;
+  readonly #classifier: ScopeClassifier<{ readonly key: 'some' | 'none' }>;
 
   constructor(spec: ScanSpec, columns: ColumnCache, results: ColumnCache) {
     const condition = fromPortableCondition(spec.condition);
     const { allowsScope } = Visibility.fromPortable(spec.visibility);
-    this.select = combineSelectors([compileScopeSelector(allowsScope), compileSegmentSelector(condition)], 'and');
+    this.select = compileScopedSelector(condition, allowsScope);
+    const getMatcher = compileScopeMatchers(condition);
+    this.#classifier = new ScopeClassifier((scope) => ({
+      key: allowsScope(scope) && getMatcher(scope).verdict !== 'none' ? 'some' : 'none',
+    }));
     this.matcher = spec.condition.isExact ? compileSpanCondition(condition) : null;
     this.columns = columns.beginScan();
     this.results = results.beginScan();
     this.selectionKey = spec.traces === undefined ? toCacheKey([spec.visibility, spec.condition]) : null;
+  }
+
+  /** Returns false if no span of these scopes is selected. */
+  *mayMatch(scopes: readonly BlockScope[]): Generator<void, boolean, void> {
+    return (yield* this.#classifier.classify({ scopes })).distinct.some(({ key }) => key === 'some');
   }
 }
 

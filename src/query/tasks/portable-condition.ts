@@ -67,7 +67,7 @@ function splitCondition(condition: SpanCondition): [PortableNode, readonly SpanC
   }
 }
 
-/** If the condition is inexact, the result is valid only for `compileSegmentSelector`. */
+/** If the condition is inexact, the result is valid only for `compileSelector`. */
 export function fromPortableCondition({ nodes }: PortableCondition): SpanCondition {
   const stack: SpanCondition[] = [];
   for (const node of nodes) stack.push(restoreNode(node, stack));

@@ -1,142 +1,209 @@
 /**
- * The worker's side of a scan of one run index (rule P15 in docs/protocol.md).
+ * The worker's side of a scan of run indexes (rule P15 in docs/protocol.md).
  *
  * An index has no whole spans, span IDs or fractions of a second. The session *defers* each block with a selected span
  * that needs those: it selects none of that block's spans, and the main thread scans the block from its pack. The cost
  * of deletions, log records and odd time ranges therefore follows the number of blocks that they affect.
  */
 import type { TaskContext } from '../../platform/compute.ts';
-import { type WaitingJob, waitFor } from '../../platform/waiting-job.ts';
-import { RunReader } from '../../store/runs/run-reader.ts';
-import { slotTraceColumn, traceColumn } from '../../store/segments/columns.ts';
-import { ColumnUnavailableError, type IndexedPart, type SegmentReader } from '../../store/segments/segment.ts';
+import type { WaitingJob } from '../../platform/waiting-job.ts';
+import { isTrap } from '../../platform/web-assembly.ts';
+import type { RunLayout } from '../../store/runs/run-format.ts';
 import { isCorruption } from '../../store/storage-errors.ts';
-import { maybe, no, type SlotVerdicts } from '../filter/slot-verdicts.ts';
-import type { StepGrid } from '../scan/step-grid.ts';
-import { readTickSteps, toTickTimes, undecidedStep } from '../scan/tick-steps.ts';
-import { intersectTimeRanges } from '../time-range.ts';
+import type { Kernel } from '../vector/kernel.ts';
+import type { Vector } from '../vector/operators.ts';
+import { ColumnUnavailableError, type Part } from '../vector/part.ts';
+import { RunBatch, type RunReader } from '../vector/run-batch.ts';
+import { RunPart } from '../vector/run-part.ts';
+import type { StepBounds } from '../vector/step-bounds.ts';
+import { DiversionProbe, selectDeletedTraces, selectTraces } from '../vector/trace-probe.ts';
+import { bitwiseOr, maximum, rejected, unresolved } from '../vector/vector-constants.ts';
+import { selectEqual, selectUndecided, toMask, type Verdicts } from '../vector/verdicts.ts';
 import { type CompiledScan, ScanCaches } from './compiled-scan.ts';
-import type { RunHost, RunInput } from './scan-protocol.ts';
-import { type ColumnSelection, markEntries, restrictToEntries } from './selection.ts';
-import { applyTraceFilter } from './trace-filter.ts';
+import { applySteps, type PartCollector, type PartSelection } from './part-collector.ts';
+import type { RunHost, RunInput, TaskRun } from './scan-protocol.ts';
 
-export interface RunSelection {
-  readonly selections: readonly ColumnSelection[];
-  /** The offsets of the deferred entries, in ascending order. */
-  readonly deferredEntries: number[];
-}
+/** Whether the packs must be scanned instead of the index. After a trap, the kernel must not be used again. */
+export const isIndexUnusable = (error: unknown): boolean =>
+  error instanceof ColumnUnavailableError || isCorruption(error) || isTrap(error);
 
-/** Returns null if the job needs data that the index lacks. */
-export function* catchUnavailable<Result>(job: WaitingJob<Result>): WaitingJob<Result | null> {
-  try {
-    return yield* job;
-  } catch (error) {
-    if (error instanceof ColumnUnavailableError || isCorruption(error)) return null;
-    throw error;
+/** The entries of one run that have a span with some property. */
+class EntrySet {
+  /** A mask, with one element per entry. */
+  readonly mask: Vector;
+  readonly #count: number;
+
+  constructor(kernel: Kernel, { run, directory }: RunReader) {
+    this.#count = run.last - run.first + 1;
+    this.mask = kernel.op.createVector(rejected, this.#count);
+    // Nothing is known about the entries that the index lacks.
+    for (const entry of directory.layout.uncoveredEntries) kernel.setWord(this.mask, entry, 0);
+  }
+
+  /** Adds the entries of the slots whose verdict is not `no`. */
+  *add(part: Part, verdicts: Verdicts): WaitingJob<void> {
+    if (verdicts === 'no') return;
+    const { op } = part.kernel;
+    const entries = op.combine(yield* part.readEntries(), toMask(part, verdicts), part.slotCount, bitwiseOr);
+    op.combine(this.mask, op.findUsedCodes(entries, part.slotCount, this.#count), this.#count, maximum);
   }
 }
 
-/** The state of one task. Its jobs throw like those of `RunReader`. */
+/** The state of one task. Its jobs throw an error for which `isIndexUnusable` holds if a run cannot be read. */
 export class RunSession {
   readonly scan: CompiledScan;
-  readonly run: RunReader;
+  readonly batch: RunBatch;
+  /** The number of spans that the task has measured in columns. */
+  columnarSpanCount = 0;
   readonly #input: RunInput<unknown>;
   readonly #host: RunHost;
-  readonly #divertedScan: CompiledScan | null;
+  readonly #diverted: { readonly scan: CompiledScan; readonly probe: DiversionProbe } | null;
 
   constructor(input: RunInput<unknown>, context: TaskContext<RunHost>) {
-    const { spec, diversion, run, cacheBytes } = input;
+    const { spec, diversion, runs, cacheBytes } = input;
     const caches = ScanCaches.open(context, cacheBytes);
     this.scan = caches.compile(spec);
-    this.run = new RunReader(run, {
+    this.batch = new RunBatch(runs, {
       codec: context.codec,
       columns: this.scan.columns,
-      usedColumns: this.scan.usedRunColumns,
-      readChunks: (chunks) => context.host.readChunks(chunks),
+      readChunks: (requests) => context.host.readChunks(requests),
     });
     this.#input = input;
     this.#host = context.host;
-    this.#divertedScan = diversion && caches.compile(diversion.spec);
+    this.#diverted = diversion && { scan: caches.compile(diversion.spec), probe: new DiversionProbe(diversion) };
   }
 
-  /** Returns a flag for each entry that may have a selected span, at any time. */
-  *findEntries(): WaitingJob<Uint8Array> {
-    const flags = yield* this.#flagUncoveredEntries();
-    for (const reader of yield* this.run.listParts())
-      yield* markEntries(reader, yield* this.#select(reader, this.scan), flags);
-    return flags;
+  /** Returns the layout of each run, or null if it is unusable. */
+  *readLayouts(): WaitingJob<(RunLayout | null)[]> {
+    const layouts: (RunLayout | null)[] = [];
+    for (const run of this.batch.runs)
+      try {
+        layouts.push((yield* run.readHeader()).directory.layout);
+      } catch (error) {
+        if (!isIndexUnusable(error)) throw error;
+        run.close();
+        layouts.push(null);
+      }
+    return layouts;
   }
 
-  /** Every selected span has the verdict `yes`, and a start time whose step in the grid is decided. */
-  *select(grid: StepGrid): WaitingJob<RunSelection> {
-    const isDeferred = yield* this.#flagUncoveredEntries();
-    const candidates: ColumnSelection[] = [];
-    for (const reader of yield* this.run.listParts()) {
-      const { fromNs, toNs } = intersectTimeRanges(grid.time, toTickTimes((reader.part as IndexedPart).starts));
-      if (fromNs > toNs) continue;
-      yield* this.#deferDivertedSpans(reader, isDeferred);
-      const verdicts = yield* this.#select(reader, this.scan);
-      if (verdicts === no) continue;
-      if (typeof verdicts === 'number' ? verdicts === maybe : verdicts.includes(maybe))
-        yield* markEntries(reader, verdicts, isDeferred);
-      yield* markEntries(reader, yield* this.#findDeletedSpans(reader), isDeferred);
-      yield* markEntries(reader, yield* findUndecidedSpans(grid, { reader, verdicts }), isDeferred);
-      candidates.push({ reader, verdicts });
+  /** Rules out parts by their scopes, so that the batch fetches no sections for them. */
+  *findCandidates(): WaitingJob<void> {
+    for (const run of this.batch.runs) {
+      if (run.isClosed) continue;
+      const candidates: number[] = [];
+      for (const [part, scopes] of (yield* run.readHeader()).scopes.entries())
+        if (
+          (yield* this.scan.mayMatch(scopes)) ||
+          (this.#diverted !== null && (yield* this.#diverted.scan.mayMatch(scopes)))
+        )
+          candidates.push(part);
+      run.candidates = candidates;
+      yield;
     }
-    const isRequested = new Uint8Array(isDeferred.length);
-    for (const [start, end] of this.#input.entryRanges) isRequested.fill(1, start, end);
-    const isSelected = isRequested.map((flag, entry) => flag & ~(isDeferred[entry] as number));
-    const selections: ColumnSelection[] = [];
-    for (const { reader, verdicts } of candidates)
-      selections.push({ reader, verdicts: yield* restrictToEntries(reader, verdicts, isSelected) });
-    const deferredEntries: number[] = [];
-    for (let entry = isDeferred.indexOf(1); entry >= 0; entry = isDeferred.indexOf(1, entry + 1))
-      if (isRequested[entry] === 1) deferredEntries.push(entry);
-    return { selections, deferredEntries };
   }
 
-  *#flagUncoveredEntries(): WaitingJob<Uint8Array> {
-    const { first, last } = this.#input.run;
-    const flags = new Uint8Array(last - first + 1);
-    for (const entry of (yield* this.run.readLayout()).uncoveredEntries) flags[entry] = 1;
-    return flags;
+  *#listParts(kernel: Kernel, run: RunReader): WaitingJob<RunPart[]> {
+    if (run.isClosed) throw new ColumnUnavailableError();
+    const { scopes } = yield* run.readHeader();
+    return run.candidates.map((number) => new RunPart(kernel, run, number, scopes[number] ?? []));
   }
 
-  *#select(reader: SegmentReader, { select }: CompiledScan): WaitingJob<SlotVerdicts> {
-    const [verdicts, { traces }] = [yield* select(reader), this.#input.spec];
-    return traces === undefined ? verdicts : yield* applyTraceFilter(reader, verdicts, traces);
+  *#select(part: Part, { select }: CompiledScan): WaitingJob<Verdicts> {
+    const verdicts = yield* select(part);
+    const { traces } = this.#input.spec;
+    return traces === undefined ? verdicts : yield* selectTraces(part, verdicts, traces);
   }
 
-  *#deferDivertedSpans(reader: SegmentReader, isDeferred: Uint8Array): WaitingJob<void> {
-    if (this.#divertedScan === null) return;
-    const [verdicts, traceIds] = [yield* this.#select(reader, this.#divertedScan), this.#input.diversion?.traceIds];
-    const diverted = traceIds ? yield* applyTraceFilter(reader, verdicts, { mode: 'only', traceIds }) : verdicts;
-    yield* markEntries(reader, diverted, isDeferred);
+  /** Returns a flag for each entry of a run that may have a selected span, at any time. */
+  *findEntries(kernel: Kernel, run: RunReader): WaitingJob<Uint8Array> {
+    const parts = yield* this.#listParts(kernel, run);
+    const entries = new EntrySet(kernel, run);
+    const mark = kernel.op.markScratch();
+    for (const part of parts) {
+      yield* entries.add(part, yield* this.#select(part, this.scan));
+      kernel.op.releaseScratch(mark);
+      yield;
+    }
+    const count = run.run.last - run.run.first + 1;
+    return kernel.copyBytes(kernel.op.narrow(kernel.op.choose(entries.mask, count, 0, 1, 0), count), count);
   }
 
-  /** It compares only fingerprints, and ignores tenants. The scan of a deferred block is exact. */
-  *#findDeletedSpans(reader: SegmentReader): WaitingJob<SlotVerdicts> {
-    const { tombstoneIndex, isPurged } = this.#input;
-    if (tombstoneIndex === null || isPurged) return no;
-    const { fingerprints } = yield* reader.read(traceColumn);
-    const deletedTraces = yield* waitFor(this.#host.findDeletedFingerprints(fingerprints));
-    if (deletedTraces.length === 0) return no;
-    const isDeleted = new Uint8Array(fingerprints.length);
-    for (const trace of deletedTraces) isDeleted[trace] = maybe;
-    return Uint8Array.from((yield* reader.read(slotTraceColumn)).traces, (trace) => isDeleted[trace] as number);
-  }
-}
+  /** Adds the selected spans of a run to a collector. Returns the offsets of the requested entries that it deferred. */
+  *collect(
+    kernel: Kernel,
+    position: number,
+    bounds: StepBounds,
+    collector: PartCollector<unknown>,
+  ): WaitingJob<Int32Array> {
+    const { op } = kernel;
+    const run = this.batch.runs[position] as RunReader;
+    const { first, last, entryRanges } = this.#input.runs[position] as TaskRun;
+    const parts = yield* this.#listParts(kernel, run);
+    const runMark = op.markScratch();
+    const deferred = new EntrySet(kernel, run);
+    const selections: PartSelection[] = [];
+    for (const part of parts) {
+      const mark = op.markScratch();
+      const selection = yield* this.#selectPart(part, bounds, collector, deferred);
+      if (selection === null) op.releaseScratch(mark);
+      else selections.push(selection);
+      yield;
+    }
 
-function* findUndecidedSpans(grid: StepGrid, { reader, verdicts }: ColumnSelection): WaitingJob<SlotVerdicts> {
-  const part = reader.part as IndexedPart;
-  const steps = yield* readTickSteps(grid, reader, part);
-  if (steps?.mayBeUndecided !== true) return no;
-  const slotSteps = new Int32Array(part.slotCount);
-  steps.write?.(slotSteps);
-  if (!slotSteps.includes(undecidedStep)) return no;
-  const undecided = new Uint8Array(part.slotCount);
-  for (let slot = 0; slot < undecided.length; slot += 1)
-    if (slotSteps[slot] === undecidedStep)
-      undecided[slot] = typeof verdicts === 'number' ? verdicts : (verdicts[slot] as number);
-  return undecided;
+    const entryCount = last - first + 1;
+    const requested = op.createVector(rejected, entryCount);
+    for (const [start, end] of entryRanges) kernel.words.fill(0, (requested >> 2) + start, (requested >> 2) + end);
+    const selected = op.combine(op.choose(deferred.mask, entryCount, 0, rejected, 0), requested, entryCount, bitwiseOr);
+    const hasAllEntries = op.findCommon(selected, entryCount) === 0;
+    const mark = op.markScratch();
+    for (const selection of selections) {
+      const { part, mask } = selection;
+      if (!hasAllEntries)
+        op.combine(
+          mask,
+          op.gather(yield* part.readEntries(), part.slotCount, selected, rejected),
+          part.slotCount,
+          bitwiseOr,
+        );
+      const spanCount = op.countEqual(mask, part.slotCount, 0);
+      this.columnarSpanCount += spanCount;
+      if (spanCount > 0) yield* collector.add(selection);
+      op.releaseScratch(mark);
+      yield;
+    }
+    const deferredEntries = kernel.copyList(
+      op.listEqual(op.combine(requested, deferred.mask, entryCount, bitwiseOr), entryCount, 0),
+    );
+    op.releaseScratch(runMark);
+    return deferredEntries;
+  }
+
+  /** Returns null if the part has no selected span. */
+  *#selectPart(
+    part: RunPart,
+    bounds: StepBounds,
+    collector: PartCollector<unknown>,
+    deferred: EntrySet,
+  ): WaitingJob<PartSelection | null> {
+    if (part.isOutside(bounds)) return null;
+    if (this.#diverted !== null) {
+      const { scan, probe } = this.#diverted;
+      yield* deferred.add(part, yield* probe.select(part, yield* this.#select(part, scan)));
+    }
+    const verdicts = yield* this.#select(part, this.scan);
+    if (verdicts === 'no') return null;
+    yield* deferred.add(part, selectUndecided(part, verdicts));
+    const mask = toMask(part, verdicts);
+    const { deletedFilter } = this.#input;
+    // This ignores tenants. The scan of a deferred block is exact.
+    if (deletedFilter !== null)
+      yield* deferred.add(part, yield* selectDeletedTraces(part, mask, deletedFilter, this.#host));
+    if (collector.findWholeSpans !== undefined) yield* deferred.add(part, yield* collector.findWholeSpans(part, mask));
+    const steps = yield* part.readSteps(bounds);
+    applySteps(part, mask, steps);
+    if (steps.kind === 'by-slot' && steps.mayBeUnresolved)
+      yield* deferred.add(part, selectEqual(part, mask, unresolved));
+    return { part, mask, steps };
+  }
 }

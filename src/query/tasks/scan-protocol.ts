@@ -2,13 +2,20 @@
 import type { Task } from '../../platform/compute.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import type { BlockMarks } from '../../store/index/duplicate-marks.ts';
+import type { SegmentCache } from '../../store/segments/segment-cache.ts';
 import type { SegmentIdentity } from '../../store/segments/segment.ts';
 import type { TimeRangeNs } from '../time-range.ts';
+import type { TraceValues } from '../vector/trace-values.ts';
 import type { PortableVisibility } from '../visibility.ts';
 import type { PortableCondition } from './portable-condition.ts';
 import type { AssembledSpans } from './span-batch.ts';
-import type { TraceFilter } from './trace-filter.ts';
 import type { SharedTraceIds } from './trace-id-set.ts';
+
+/** Restricts a scan by trace ID: the probe side of a semi-join or an anti-join. */
+export interface TraceFilter {
+  readonly mode: 'only' | 'except';
+  readonly traceIds: SharedTraceIds;
+}
 
 /** What all tasks of a scan have in common. A worker compiles it once. */
 export interface ScanSpec {
@@ -29,6 +36,8 @@ export interface TraceDiversion {
   readonly spec: ScanSpec;
   /** Null diverts all traces. */
   readonly traceIds: SharedTraceIds | null;
+  /** If present, a span stays in its columns if the records of its trace only repeat its own values of these attributes. */
+  readonly recordedValues: (TraceValues & { readonly keys: readonly string[] }) | null;
 }
 
 /** A block that has duplicate marks. */
@@ -73,6 +82,7 @@ export type ScanOutcome<Output> =
       readonly output: Output;
       readonly outputBytes: number;
       readonly diverted: AssembledSpans | null;
+      readonly scannedSpans: Readonly<SegmentCache['scannedSpans']>;
     }
   /** The task exceeded a limit on its time or memory. */
   | { readonly kind: 'abandoned' }
@@ -97,28 +107,36 @@ export type ScanHost = {
 
 export type ScanTask<Params, Output> = Task<ScanInput<Params>, ScanOutcome<Output>, ScanHost>;
 
-export interface RunInput<Params>
-  extends
-    Pick<ScanInput<Params>, 'spec' | 'diversion' | 'params' | 'tombstoneIndex' | 'cacheBytes' | 'maxOutputBytes'>,
-    Pick<TaskSegment, 'isPurged'> {
-  readonly run: SegmentIdentity;
+export interface TaskRun extends SegmentIdentity {
   /** The entries to scan, as offsets from the first one of the run. */
   readonly entryRanges: readonly (readonly [start: number, end: number])[];
 }
 
+export interface RunInput<Params> extends Pick<
+  ScanInput<Params>,
+  'spec' | 'diversion' | 'params' | 'tombstoneIndex' | 'cacheBytes'
+> {
+  readonly runs: readonly TaskRun[];
+  /** Has a bit set for the fingerprint of each deleted trace. Null if the runs are known to have none. */
+  readonly deletedFilter: Uint8Array | null;
+}
+
+/** The result for a nonempty prefix of the runs. */
 export interface RunOutput<Output> {
   /** Null if no span was selected. */
   readonly output: Output | null;
   /** The steps of the output are relative to this one. */
   readonly firstStep: number;
-  /** The offsets of the requested entries that the output lacks. */
-  readonly deferredEntries: readonly number[];
+  /** Per run: the offsets of the requested entries that the output lacks, or null if it lacks all of them. */
+  readonly deferredEntries: readonly (Int32Array | null)[];
+  readonly columnarSpanCount: number;
 }
 
 export type RunHost = Pick<ScanHost, 'findDeletedFingerprints'> & {
-  /** Resolves with null if the index is gone or corrupt. */
-  readonly readChunks: (chunks: readonly number[]) => Promise<Uint8Array[] | null>;
+  /** A `position` refers to `RunInput.runs`. The result for a run is null if its index is gone or corrupt. */
+  readonly readChunks: (
+    requests: readonly { readonly position: number; readonly chunks: readonly number[] }[],
+  ) => Promise<(Uint8Array[] | null)[]>;
 };
 
-/** An output of null means that the packs must be scanned instead. */
-export type RunTask<Params, Output> = Task<RunInput<Params>, Output | null, RunHost>;
+export type RunTask<Params, Output> = Task<RunInput<Params>, Output, RunHost>;

@@ -1,22 +1,24 @@
 /**
- * The worker's side of a scan of packs. It selects the spans of each segment that are visible, that may meet the condition, and
- * that are neither deleted nor hidden as duplicates.
+ * The worker's side of a scan of packs. It selects the spans of each segment that are visible, that may meet the
+ * condition, and that are neither deleted nor hidden as duplicates.
  */
 import type { TaskContext } from '../../platform/compute.ts';
 import { type WaitingJob, waitFor } from '../../platform/waiting-job.ts';
 import { Arena } from '../../store/packs/arena.ts';
 import { Pack } from '../../store/packs/pack.ts';
-import { entryColumn } from '../../store/segments/columns.ts';
 import { type Column, SegmentReader } from '../../store/segments/segment.ts';
 import { isCorruption } from '../../store/storage-errors.ts';
-import { no, toVerdictArray } from '../filter/slot-verdicts.ts';
+import { explainTrap, Kernel } from '../vector/kernel.ts';
+import { PackPart } from '../vector/pack-part.ts';
+import { DiversionProbe, selectTraces } from '../vector/trace-probe.ts';
+import { no } from '../vector/vector-constants.ts';
+import { combineVerdicts, negateVerdicts, type Verdicts } from '../vector/verdicts.ts';
 import { AssemblyScan } from './assembly-scan.ts';
 import { type CompiledScan, ScanCaches } from './compiled-scan.ts';
 import { findCopies, findDeletedSlots } from './hidden-slots.ts';
-import type { ScanHost, ScanInput, ScanOutcome, TaskSegment } from './scan-protocol.ts';
-import type { Selection } from './selection.ts';
+import type { ScanHost, ScanInput, ScanOutcome, ScanTask, TaskSegment } from './scan-protocol.ts';
+import { type Selection, toVerdictArray } from './selection.ts';
 import { AssembledSpanWriter } from './span-batch.ts';
-import { applyTraceFilter, type TraceFilter } from './trace-filter.ts';
 
 const maxIdleArenas = 2;
 
@@ -28,12 +30,42 @@ interface DeletedColumn extends Column {
 
 interface DivertedScan {
   readonly scan: CompiledScan;
+  readonly probe: DiversionProbe;
   readonly assembly: AssemblyScan;
   readonly writer: AssembledSpanWriter;
 }
 
+interface SessionOptions {
+  /** Whether the packs that the task opens stay open, because the scan may return to them. */
+  readonly cachesPacks?: boolean;
+}
+
+/** Defines a task that scans packs. They are the last resort, so a trap fails the query. */
+export function defineScanTask<Params, Output>(
+  name: string,
+  run: (session: ScanSession, input: ScanInput<Params>, host: ScanHost) => WaitingJob<ScanOutcome<Output>>,
+  options: SessionOptions = {},
+): ScanTask<Params, Output> {
+  return {
+    name,
+    *run(input, context) {
+      try {
+        return yield* Kernel.lend((kernel) =>
+          run(new ScanSession(input, context, { ...options, kernel }), input, context.host),
+        );
+      } catch (error) {
+        throw explainTrap(error);
+      }
+    },
+  };
+}
+
 /** The state of one task. */
 export class ScanSession {
+  readonly kernel: Kernel;
+  readonly assembly: AssemblyScan;
+  /** The number of spans that the task has measured in columns. */
+  columnarSpanCount = 0;
   readonly #input: ScanInput<unknown>;
   readonly #context: TaskContext<ScanHost>;
   readonly #caches: ScanCaches;
@@ -41,39 +73,52 @@ export class ScanSession {
   readonly #diverted: DivertedScan | null = null;
   readonly #arena: Arena | undefined;
   readonly #unavailablePositions = new Set<number>();
-  #assembly: AssemblyScan | null = null;
 
-  /** With `cachesPacks`, the packs that the task opens stay open, because the scan may return to them. */
-  constructor(input: ScanInput<unknown>, context: TaskContext<ScanHost>, { cachesPacks = false } = {}) {
+  constructor(
+    input: ScanInput<unknown>,
+    context: TaskContext<ScanHost>,
+    { cachesPacks = false, kernel }: SessionOptions & { readonly kernel: Kernel },
+  ) {
     const { spec, diversion, cacheBytes } = input;
     const caches = ScanCaches.open(context, cacheBytes);
+    this.kernel = kernel;
     this.#input = input;
     this.#context = context;
     this.#caches = caches;
     this.#scan = caches.compile(spec);
     this.#arena = cachesPacks ? undefined : (caches.idleArenas.pop() ?? new Arena());
+    this.assembly = new AssemblyScan(this.#scan.matcher, spec.time);
     if (diversion === null) return;
     const scan = caches.compile(diversion.spec);
-    this.#diverted = { scan, assembly: new AssemblyScan(scan.matcher, spec.time), writer: new AssembledSpanWriter() };
+    this.#diverted = {
+      scan,
+      probe: new DiversionProbe(diversion),
+      assembly: new AssemblyScan(scan.matcher, spec.time),
+      writer: new AssembledSpanWriter(),
+    };
   }
 
   get divertedBytes(): number {
     return this.#diverted?.writer.byteLength ?? 0;
   }
 
-  get assembly(): AssemblyScan {
-    return (this.#assembly ??= new AssemblyScan(this.#scan.matcher, this.#input.spec.time));
-  }
-
-  /** Calls `visit` unless the segment has no selected span. The selection is valid only during that call. */
-  *visit(position: number, visit: (selection: Selection) => WaitingJob<void>): WaitingJob<void> {
+  /** Calls `visit` unless the segment has no selected span. Its arguments are valid only during that call. */
+  *visit(position: number, visit: (selection: Selection, part: PackPart) => WaitingJob<void>): WaitingJob<void> {
+    const segment = this.#input.segments[position] as TaskSegment;
+    const reader = new SegmentReader(segment, {
+      columns: this.#scan.columns,
+      openPack: () => this.#openPack(position),
+    });
+    const mark = this.kernel.op.markScratch();
     try {
-      const selection = yield* this.#divertAndSelect(position);
-      if (selection !== null) yield* visit(selection);
+      const part = yield* PackPart.open(this.kernel, reader);
+      const selection = part && (yield* this.#divertAndSelect(position, part));
+      if (part !== null && selection !== null) yield* visit(selection, part);
     } catch (error) {
       if (!(error instanceof PackUnavailableError)) throw error;
       this.#unavailablePositions.add(position);
     }
+    this.kernel.op.releaseScratch(mark);
     yield;
   }
 
@@ -84,53 +129,49 @@ export class ScanSession {
     const positions = [...this.#unavailablePositions];
     if (positions.length > 0) return { kind: 'unavailable', positions };
     const diverted = this.#diverted?.writer.finish() ?? null;
-    return { kind: 'done', output, outputBytes: outputBytes + this.divertedBytes, diverted };
+    const whole = this.assembly.assembledCount + (this.#diverted?.assembly.assembledCount ?? 0);
+    const scannedSpans = { columns: this.columnarSpanCount, whole };
+    return { kind: 'done', output, outputBytes: outputBytes + this.divertedBytes, diverted, scannedSpans };
   }
 
-  *#divertAndSelect(position: number): WaitingJob<Selection | null> {
-    const { segments, diversion } = this.#input;
-    const segment = segments[position] as TaskSegment;
-    const reader = new SegmentReader(segment, {
-      columns: this.#scan.columns,
-      openPack: () => this.#openPack(position),
-    });
-    if (this.#diverted === null || !segment.mayHaveDivertedTraces)
-      return yield* this.#select(position, reader, this.#scan);
-    const { scan, assembly, writer } = this.#diverted;
-    const traceIds = diversion?.traceIds ?? undefined;
-    const diverted = yield* this.#select(position, reader, scan, traceIds && { mode: 'only', traceIds });
+  *#divertAndSelect(position: number, part: PackPart): WaitingJob<Selection | null> {
+    if (this.#diverted === null || this.#input.segments[position]?.mayHaveDivertedTraces !== true)
+      return yield* this.#hide(position, part, yield* this.#select(part, this.#scan));
+    const { scan, probe, assembly, writer } = this.#diverted;
+    const candidates = yield* this.#select(part, scan);
+    const isDiverted = yield* probe.select(part, candidates);
+    const diverted = yield* this.#hide(position, part, combineVerdicts(part, candidates, isDiverted, 'and'));
     if (diverted !== null) yield* assembly.visit(diverted, writer.add);
-    return traceIds === undefined
-      ? null
-      : yield* this.#select(position, reader, this.#scan, { mode: 'except', traceIds });
+    const verdicts = yield* this.#select(part, this.#scan);
+    const isKept = negateVerdicts(part, yield* probe.select(part, verdicts));
+    return yield* this.#hide(position, part, combineVerdicts(part, verdicts, isKept, 'and'));
   }
 
-  *#select(
-    position: number,
-    reader: SegmentReader,
-    { select, recentVerdicts }: CompiledScan,
-    traces?: TraceFilter,
-  ): WaitingJob<Selection | null> {
-    const { spec, segments, selectsCopies } = this.#input;
-    const { host } = this.#context;
-    const segment = segments[position] as TaskSegment;
-    let verdicts = recentVerdicts.get(segment.id) ?? (yield* select(reader));
-    if (verdicts === no) return null;
-    recentVerdicts.set(segment.id, verdicts);
-    for (const filter of [spec.traces, traces])
-      if (filter !== undefined) verdicts = yield* applyTraceFilter(reader, verdicts, filter);
-    if (verdicts === no) return null;
-    const deleted = segment.isPurged ? [] : yield* this.#readDeletedSlots(reader);
-    const copies = yield* findCopies(reader, segment.markedBlocks, (index) => host.readMarks(position, index));
+  *#select(part: PackPart, { select, recentVerdicts }: CompiledScan): WaitingJob<Verdicts> {
+    const { id } = part.reader.segment;
+    const recent = recentVerdicts.get(id);
+    const verdicts = recent === undefined ? yield* select(part) : part.putVerdicts(recent);
+    if (recent === undefined && verdicts !== 'no') recentVerdicts.set(id, part.copyVerdicts(verdicts));
+    const { traces } = this.#input.spec;
+    return traces === undefined ? verdicts : yield* selectTraces(part, verdicts, traces);
+  }
+
+  /** Deselects the deleted spans and the marked copies or, if the scan selects copies, the other spans. */
+  *#hide(position: number, part: PackPart, matches: Verdicts): WaitingJob<Selection | null> {
+    if (matches === 'no') return null;
+    const { reader, slotCount } = part;
+    const { segments, selectsCopies } = this.#input;
+    const { isPurged, markedBlocks, indexes: blocks } = segments[position] as TaskSegment;
+    const deleted = isPurged ? [] : yield* this.#readDeletedSlots(reader);
+    const copies = yield* findCopies(reader, markedBlocks, (index) => this.#context.host.readMarks(position, index));
     if (selectsCopies && copies.length === 0) return null;
-    if (deleted.length + copies.length > 0) {
-      const matches = toVerdictArray(verdicts, (yield* reader.read(entryColumn)).entries.length);
-      const selected = selectsCopies ? new Uint8Array(matches.length) : matches;
-      for (const slot of copies) selected[slot] = selectsCopies ? (matches[slot] as number) : no;
-      for (const slot of deleted) selected[slot] = no;
-      verdicts = selected;
-    }
-    return { reader, blocks: segment.indexes, verdicts };
+    const verdicts = part.copyVerdicts(matches);
+    if (deleted.length + copies.length === 0) return { reader, blocks, verdicts };
+    const all = toVerdictArray(verdicts, slotCount);
+    const selected = selectsCopies ? new Uint8Array(slotCount) : all;
+    for (const slot of copies) selected[slot] = selectsCopies ? (all[slot] as number) : no;
+    for (const slot of deleted) selected[slot] = no;
+    return { reader, blocks, verdicts: selected };
   }
 
   *#readDeletedSlots(reader: SegmentReader): WaitingJob<readonly number[]> {

@@ -91,7 +91,7 @@ export function includeLongSpans(reads: MeasureReads, rule: ThresholdRule, reque
   const tabulateSpans: typeof statistics.tabulateSpans = async (consistency, query) => {
     const first = await statistics.tabulateSpans(consistency, { ...query, traces });
     // A table cannot grow once its view has been released.
-    const table = new MeasureTable(first.result.table.plan, null);
+    const table = new MeasureTable(first.result.table.plan);
     const add = (part: MeasureTable): Promise<void> =>
       executor.run(mergeTables(table, part)).finally(() => part.release());
     await add(first.result.table);
@@ -113,5 +113,8 @@ export function includeLongSpans(reads: MeasureReads, rule: ThresholdRule, reque
 }
 
 function* mergeTables(sum: MeasureTable, part: MeasureTable): Generator<void, void, void> {
-  yield* sum.merge(yield* part.encode());
+  sum.overflow ??= part.overflow;
+  sum.hasSteps &&= part.hasSteps;
+  if (!part.hasValues) sum.discardValues();
+  yield* sum.merge(part.toPart());
 }

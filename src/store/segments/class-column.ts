@@ -21,11 +21,23 @@ import {
 import type { Pack } from '../packs/pack.ts';
 import { toDataView } from '../record.ts';
 import { concatUnpooled } from './columns.ts';
-import { listAttributeColumns, listStoredKeys, runColumns, toTagColumn } from './run-columns.ts';
-import type { ColumnSpec, IndexedPart } from './segment.ts';
-import { allocateClassCodes, type ClassColumn, createClassColumn, decodeClasses } from './stored-classes.ts';
+import { listStoredKeys } from './run-columns.ts';
+import type { Column, ColumnSpec } from './segment.ts';
 
-export type { ClassCodes, ClassColumn } from './stored-classes.ts';
+type ClassCodes = Uint8Array | Uint16Array | Uint32Array;
+
+export interface ClassColumn extends Column {
+  readonly classCount: number;
+  /** Per slot: its class. */
+  readonly codes: ClassCodes;
+  /** Per class: its number of spans, which is never 0. */
+  readonly sizes: Uint32Array;
+  /** Per class: its scope in `scopeColumn`. */
+  readonly scopeNumbers: Uint32Array;
+  /** The partial span of class n is spans[offsets[n], offsets[n + 1]). */
+  readonly spans: Buffer;
+  readonly offsets: Uint32Array;
+}
 
 /**
  * The parts of a span that a computation reads, apart from its scope. A partial span preserves the order of the values
@@ -58,20 +70,9 @@ export function defineClassColumn(projection: SpanProjection): ColumnSpec<ClassC
     column.level === verbatimLevel ||
     (column.level === spanLevel && normalized.fieldTags.includes(column.tag)) ||
     keys.some((key) => mayHoldAttribute(column, key));
-  const listColumns = (part: IndexedPart): string[] => [
-    runColumns.slotScopes,
-    ...normalized.fieldTags.map(toTagColumn),
-    ...listAttributeColumns(part, stored),
-    ...(normalized.readsRoot ? [runColumns.root] : []),
-  ];
   return {
     key: `class ${JSON.stringify(normalized)}`,
     build: (pack) => buildClassColumn(pack, isSelected, normalized.readsRoot),
-    *load(part) {
-      const sections: Uint8Array[] = [];
-      for (const column of listColumns(part)) sections.push(yield* part.readSection(column));
-      return yield* decodeClasses(sections, part.slotCount);
-    },
   };
 }
 
@@ -264,7 +265,8 @@ class ClassTrie {
       if (spanClass % classesPerYield === classesPerYield - 1) yield;
     }
     const spans = concatUnpooled([buffer.bytes.subarray(0, buffer.length)]);
-    return createClassColumn({ codes, sizes, scopeNumbers, spans, offsets });
+    const memoryBytes = codes.byteLength + 3 * offsets.byteLength + spans.length;
+    return { classCount, codes, sizes, scopeNumbers, spans, offsets, memoryBytes };
   }
 
   /** Appends the values of a node in their original order, and returns its scope number. `path` is scratch space. */
@@ -320,7 +322,9 @@ function numberClasses(
   const sizes = new Uint32Array(classNodes.length);
   for (let spanClass = 0; spanClass < sizes.length; spanClass += 1)
     sizes[spanClass] = nodeSizes[classNodes[spanClass] as number] as number;
-  const codes = allocateClassCodes(slotNodes.length, sizes.length);
+  const codes = new (sizes.length <= 2 ** 8 ? Uint8Array : sizes.length <= 2 ** 16 ? Uint16Array : Uint32Array)(
+    slotNodes.length,
+  );
   if (sizes.length === nodeCount) codes.set(slotNodes);
   else
     for (let slot = 0; slot < codes.length; slot += 1) codes[slot] = nodeClasses[slotNodes[slot] as number] as number;

@@ -59,6 +59,7 @@ export class ColumnCache {
     return {
       internScope: (scope) => this.#internScope(scope),
       get: ({ id }, key) => this.#use(id, key),
+      hasRoom: (memoryBytes) => this.#makeRoom(memoryBytes + overheadBytes, scan),
       add: ({ id }, key, value) => this.#add({ segmentId: id, key, value, usedAt: this.#scanCount }, scan),
     };
   }

@@ -1,26 +1,17 @@
 /** The columns of a segment that hold one number per span or trace, and the text of its dictionaries. */
-import { toFineBuckets } from '../../common/duration-buckets.ts';
-import type { WaitingJob } from '../../platform/waiting-job.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
-import { listFingerprints } from '../blocks/fingerprint.ts';
 import type { BlockScope } from '../blocks/scope-table.ts';
 import { FieldBuffer } from '../packs/field-buffer.ts';
 import { type ColumnText, mayHoldAttribute } from '../packs/pack-column.ts';
 import { scopeLevel, verbatimLevel } from '../packs/pack-constants.ts';
 import type { Pack } from '../packs/pack.ts';
-import { loadDurations, loadTraceIds, runColumns, listAttributeColumns, listStoredKeys } from './run-columns.ts';
-import type { Column, ColumnSpec, IndexedPart, SegmentReader } from './segment.ts';
-import { decodeDeltas, toTick } from './slot-encodings.ts';
-import { decodeClassTexts } from './stored-classes.ts';
+import { listStoredKeys } from './run-columns.ts';
+import type { Column, ColumnSpec, SegmentReader } from './segment.ts';
+import { toTick } from './slot-encodings.ts';
 
 /** Defines a column that takes too little time to build to need a yield. */
-const defineColumn = <Value extends Column>(
-  key: string,
-  build: (pack: Pack) => Value,
-  load?: ColumnSpec<Value>['load'],
-): ColumnSpec<Value> => ({
+const defineColumn = <Value extends Column>(key: string, build: (pack: Pack) => Value): ColumnSpec<Value> => ({
   key,
-  load,
   *build(pack) {
     yield;
     return build(pack);
@@ -41,14 +32,14 @@ function visitVerbatimRows(pack: Pack, visit: (row: number, bytes: Buffer, field
   }
 }
 
-export interface ScopeColumn extends Column {
+interface ScopeColumn extends Column {
   /** Interned, and indexed by scope number. */
   readonly scopes: readonly BlockScope[];
 }
 
 const scopesPerYield = 256;
 
-export function* toScopeColumn(
+export function* internScopes(
   packScopes: readonly BlockScope[],
   { internScope }: Pick<SegmentReader, 'internScope'>,
 ): Generator<void, ScopeColumn, void> {
@@ -62,15 +53,15 @@ export function* toScopeColumn(
   return { scopes, memoryBytes };
 }
 
-const scopeColumn: ColumnSpec<ScopeColumn> = {
+/** It also has the number of slots, which every scan needs first. */
+export const scopeColumn: ColumnSpec<ScopeColumn & { readonly slotCount: number }> = {
   key: 'scope',
-  build: (pack, reader) => toScopeColumn(pack.scopes, reader),
+  *build(pack, reader) {
+    const { timesMs, entryFirstFrame, frameFirstRow } = pack.frameTable;
+    const slotCount = frameFirstRow[entryFirstFrame[timesMs.length] as number] as number;
+    return { ...(yield* internScopes(pack.scopes, reader)), slotCount };
+  },
 };
-
-/** Returns the interned scopes of a segment, by scope number. */
-export function* readScopes(reader: SegmentReader): WaitingJob<readonly BlockScope[]> {
-  return reader.part?.scopes ?? (yield* reader.read(scopeColumn)).scopes;
-}
 
 /** Bounds on the start times, which may be up to 4 µs too wide. */
 export interface StartRange extends Column {
@@ -115,17 +106,7 @@ export const startRangeColumn = defineColumn('start range', (pack): StartRange =
   return { minNs, maxNs, memoryBytes: 0 };
 });
 
-/** Per slot: the tick of its start time. A run index has this column instead of `startColumn`. */
-export const startTickColumn = defineColumn(
-  'start ticks',
-  (pack) => toTickColumn(listStartTicks(pack)),
-  function* (part) {
-    return toTickColumn(decodeDeltas(yield* part.readSection(runColumns.starts), new Float64Array(part.slotCount)));
-  },
-);
-
-const toTickColumn = (ticks: Float64Array) => ({ ticks, memoryBytes: ticks.byteLength });
-
+/** Per slot: the tick of its start time. A run index has these instead of `startColumn`. */
 export function listStartTicks(pack: Pack): Float64Array {
   const { words } = buildStartColumn(pack);
   const ticks = new Float64Array(words.length / 2);
@@ -134,13 +115,7 @@ export function listStartTicks(pack: Pack): Float64Array {
   return ticks;
 }
 
-export interface DurationColumn extends Column {
-  /** Per slot, as `SpanFields.durationNs`. */
-  readonly durationsNs: Float64Array;
-  /** Per slot: the fine bucket of the duration. */
-  readonly buckets: Uint16Array;
-}
-
+/** Per slot, as `SpanFields.durationNs`. */
 export function listDurations(pack: Pack): Float64Array {
   const { rowCount, rowSlot, startTimes, endTimes } = pack.rows;
   const durationsNs = new Float64Array(rowCount);
@@ -153,25 +128,10 @@ export function listDurations(pack: Pack): Float64Array {
   return durationsNs;
 }
 
-/** Only histograms need the buckets, so they are computed on first use. */
-function toDurationColumn(durationsNs: Float64Array): DurationColumn {
-  let buckets: Uint16Array | undefined;
-  return {
-    durationsNs,
-    get buckets() {
-      return (buckets ??= toFineBuckets(durationsNs));
-    },
-    memoryBytes: durationsNs.byteLength + Uint16Array.BYTES_PER_ELEMENT * durationsNs.length,
-  };
-}
-
-export const durationColumn = defineColumn(
-  'duration',
-  (pack) => toDurationColumn(listDurations(pack)),
-  function* (part) {
-    return toDurationColumn(yield* loadDurations(part));
-  },
-);
+export const durationColumn = defineColumn('duration', (pack) => {
+  const durationsNs = listDurations(pack);
+  return { durationsNs, memoryBytes: durationsNs.byteLength };
+});
 
 export interface EntryColumn extends Column {
   /** Per slot: the position of its entry in the segment. */
@@ -191,40 +151,19 @@ export function buildEntryColumn(pack: Pack): EntryColumn {
   return { entries, timesMs, memoryBytes: entries.byteLength + timesMs.byteLength };
 }
 
-export const entryColumn = defineColumn('entry', buildEntryColumn, function* (part, { segment: { first, last } }) {
-  const entries = decodeDeltas(yield* part.readSection(runColumns.entries), new Uint16Array(part.slotCount));
-  const timesMs = decodeDeltas(yield* part.readSection(runColumns.entryTimes, 0), new Float64Array(last - first + 1));
-  return { entries, timesMs, memoryBytes: entries.byteLength + timesMs.byteLength };
-});
-
-export interface TraceColumn extends Column {
-  /** The fingerprints of the segment's traces, in no particular order. */
-  readonly fingerprints: Float64Array;
-}
-
-const toTraceColumn = (fingerprints: Float64Array): TraceColumn => ({
-  fingerprints,
-  memoryBytes: fingerprints.byteLength,
-});
-
-const toTraceIdColumn = (ids: Uint8Array) => ({ ids, memoryBytes: ids.length });
+export const entryColumn = defineColumn('entry', buildEntryColumn);
 
 /** The IDs of the segment's traces, 16 bytes each. */
-export const traceIdColumn = defineColumn(
-  'trace IDs',
-  ({ traceIds }) => toTraceIdColumn(new Uint8Array(traceIds)),
-  function* (part) {
-    return toTraceIdColumn(yield* loadTraceIds(part));
-  },
-);
+export const traceIdColumn = defineColumn('trace IDs', ({ traceIds }) => ({
+  ids: new Uint8Array(traceIds),
+  memoryBytes: traceIds.length,
+}));
 
-export const traceColumn = defineColumn(
-  'trace',
-  (pack) => toTraceColumn(pack.fingerprints),
-  function* (_, reader) {
-    return toTraceColumn(listFingerprints((yield* reader.read(traceIdColumn)).ids));
-  },
-);
+/** The fingerprints of the segment's traces, in the same order. */
+export const traceColumn = defineColumn('trace', ({ fingerprints }) => ({
+  fingerprints,
+  memoryBytes: fingerprints.byteLength,
+}));
 
 export function listSlotTraces({ rows: { rowCount, rowSlot, rowTrace } }: Pack): Uint16Array | Uint32Array {
   const traces = allocateTraceNumbers(rowCount);
@@ -234,17 +173,11 @@ export function listSlotTraces({ rows: { rowCount, rowSlot, rowTrace } }: Pack):
 
 const allocateTraceNumbers = (slotCount: number) => new (slotCount <= 2 ** 16 ? Uint16Array : Uint32Array)(slotCount);
 
-const toSlotTraceColumn = (traces: Uint16Array | Uint32Array) => ({ traces, memoryBytes: traces.byteLength });
-
 /** Per slot: the position of its trace in `traceIdColumn`. */
-export const slotTraceColumn = defineColumn(
-  'slot traces',
-  (pack) => toSlotTraceColumn(listSlotTraces(pack)),
-  function* (part) {
-    const section = yield* part.readSection(runColumns.slotTraces);
-    return toSlotTraceColumn(decodeDeltas(section, allocateTraceNumbers(part.slotCount)));
-  },
-);
+export const slotTraceColumn = defineColumn('slot traces', (pack) => {
+  const traces = listSlotTraces(pack);
+  return { traces, memoryBytes: traces.byteLength };
+});
 
 /**
  * The concatenated dictionaries that can hold an attribute or, if `key` is null, any field. One search of them rules
@@ -253,19 +186,8 @@ export const slotTraceColumn = defineColumn(
 export function defineTextColumn(key: string | null): ColumnSpec<ColumnText & Column> {
   if (key === null) return defineColumn('text', (pack) => buildTextColumn(pack, null));
   const stored = listStoredKeys([key]);
-  function* load(part: IndexedPart): WaitingJob<ColumnText & Column> {
-    const parts: Uint8Array[] = [];
-    for (const column of listAttributeColumns(part, stored)) {
-      const section = yield* part.readSection(column);
-      if (section.length > 0) parts.push(decodeClassTexts(section));
-    }
-    const texts = parts.length > 1 ? concatUnpooled(parts) : (parts[0] ?? noBytes);
-    return { texts, binary: noBytes, memoryBytes: texts.length };
-  }
-  return defineColumn(`text ${key}`, (pack) => buildTextColumn(pack, [...stored.keys, ...stored.mapKeys]), load);
+  return defineColumn(`text ${key}`, (pack) => buildTextColumn(pack, [...stored.keys, ...stored.mapKeys]));
 }
-
-const noBytes = new Uint8Array(0);
 
 function buildTextColumn(pack: Pack, keys: readonly Uint8Array[] | null): ColumnText & Column {
   const parts = pack.columns

@@ -34,10 +34,15 @@ export function compressSection(raw: Uint8Array, codec: Codec): Uint8Array {
   return compressed.length < 0.9 * raw.length ? compressed : raw;
 }
 
-/** Throws `CorruptionError`. */
-export function decompressSection(stored: Uint8Array, rawBytes: number, codec: Codec): Uint8Array {
+/** The result may be a view of `stored` or of `scratch`. Throws `CorruptionError`. */
+export function decompressSection(
+  stored: Uint8Array,
+  rawBytes: number,
+  codec: Codec,
+  scratch?: Uint8Array,
+): Uint8Array {
   try {
-    return stored.length === rawBytes ? stored : codec.decompress(stored, rawBytes);
+    return stored.length === rawBytes ? stored : codec.decompress(stored, rawBytes, scratch);
   } catch (error) {
     throw new CorruptionError('scan index', 'decompression failed', { cause: error });
   }

@@ -66,6 +66,8 @@ export class SegmentCache {
   readonly columnCapacityBytes: number;
   /** Changes when `discardDeleted` starts and ends. Data that was read before a change is not cached. */
   purgeCount = 0;
+  /** The number of spans that scans have measured in columns, and the number that they have assembled. */
+  readonly scannedSpans = { columns: 0, whole: 0 };
   /** Keyed by the identity of the catalog's ranges. */
   readonly #segmentsByPack = new WeakMap<EntryRange, Segment>();
   readonly #segmentsByLog = new Map<string, MemorySegments>();
@@ -79,6 +81,11 @@ export class SegmentCache {
   constructor(capacityBytes: number, { cachesColumns = true } = {}) {
     this.capacityBytes = capacityBytes;
     this.columnCapacityBytes = cachesColumns ? capacityBytes / 2 : 0;
+  }
+
+  countScannedSpans({ columns, whole }: SegmentCache['scannedSpans']): void {
+    this.scannedSpans.columns += columns;
+    this.scannedSpans.whole += whole;
   }
 
   /** The size of the packs in memory. */

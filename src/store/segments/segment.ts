@@ -1,6 +1,6 @@
 /**
  * A segment presents the spans of consecutive log entries as columns. It is backed by a pack, which is either on disk
- * or exists only in memory, or by one part of a run index. Columns are derived on first use, list the spans in slot
+ * or exists only in memory. Columns are derived on first use, list the spans in slot
  * order (see pack-format.ts), and are cached by a worker's `ColumnCache`.
  *
  * Committed entries change only when deleted traces are purged, and scans hide those traces anyway. A cached column is
@@ -21,26 +21,7 @@ export interface ColumnSpec<Value extends Column> {
   readonly key: string;
   /** The result must not refer to the pack's memory, which is reused. */
   readonly build: (pack: Pack, reader: SegmentReader) => WaitingJob<Value>;
-  /** Present if a run index can have the column. The result must not refer to the bytes of a section. */
-  readonly load?: ((part: IndexedPart, reader: SegmentReader) => WaitingJob<Value>) | undefined;
 }
-
-/** The spans of one part of a run index (see runs/run-format.ts). */
-export interface IndexedPart {
-  readonly number: number;
-  readonly slotCount: number;
-  /** Bounds on the start times, as ticks. */
-  readonly starts: { readonly min: number; readonly max: number };
-  /** Interned. */
-  readonly scopes: readonly BlockScope[];
-  /** Whether the run's directory lists a column, with or without its sections. */
-  readonly hasColumn: (column: string) => boolean;
-  /** By default, reads this part's section. Throws `ColumnUnavailableError` if it is omitted or unreadable. */
-  readonly readSection: (column: string, part?: number) => WaitingJob<Uint8Array>;
-}
-
-/** A run index lacks a column, so the scan must read the packs. */
-export class ColumnUnavailableError extends Error {}
 
 export interface SegmentIdentity extends EntryRange {
   /** Unique within the process. A pack that replaces another one gets a new ID, even if it has the same range. */
@@ -64,19 +45,19 @@ export class Segment implements SegmentIdentity {
 }
 
 /** The source from which a reader gets the columns of its segment. */
-export type ScanContext = { readonly columns: ScanColumnCache } & (
-  | {
-      /** Opens the segment's pack, including its deleted traces. Throws if it is gone or unreadable. */
-      readonly openPack: () => WaitingJob<Pack>;
-    }
-  | { readonly part: IndexedPart }
-);
+export interface ScanContext {
+  readonly columns: ScanColumnCache;
+  /** Opens the segment's pack, including its deleted traces. Throws if it is gone or unreadable. */
+  readonly openPack: () => WaitingJob<Pack>;
+}
 
 /** The column cache as one scan uses it. */
 export interface ScanColumnCache {
   /** Returns a copy of a scope that equal scopes share, so that a query can evaluate it once. */
   readonly internScope: (scope: BlockScope) => BlockScope;
   get(segment: SegmentIdentity, key: string): Column | undefined;
+  /** Makes room for a column if it can. A caller that must copy its data asks first. */
+  hasRoom(memoryBytes: number): boolean;
   /** Returns false if the cache has no room. */
   add(segment: SegmentIdentity, key: string, value: Column): boolean;
 }
@@ -84,34 +65,27 @@ export interface ScanColumnCache {
 /** Reads one segment for a scan. It opens the pack only if a column is not cached. */
 export class SegmentReader {
   readonly segment: SegmentIdentity;
-  /** Null unless the segment is a part of a run index. */
-  readonly part: IndexedPart | null;
   readonly internScope: ScanColumnCache['internScope'];
   readonly #context: ScanContext;
   #pack: Pack | null = null;
   #uncachedColumns: Map<string, Column> | null = null;
 
-  /** The parts of a run share its identity. */
   constructor(segment: SegmentIdentity, context: ScanContext) {
     this.segment = segment;
-    this.part = 'part' in context ? context.part : null;
     this.internScope = context.columns.internScope;
     this.#context = context;
   }
 
-  /** Throws `ColumnUnavailableError` for a part of a run index. */
   *openPack(): WaitingJob<Pack> {
-    if ('part' in this.#context) throw new ColumnUnavailableError();
     return (this.#pack ??= yield* this.#context.openPack());
   }
 
-  /** Throws like `openPack`, or a `CorruptionError` if the pack or the index is malformed. */
-  *read<Value extends Column>({ key: name, build, load }: ColumnSpec<Value>): WaitingJob<Value> {
-    const [{ columns }, { part }] = [this.#context, this];
-    const key = part === null ? name : `${part.number} ${name}`;
+  /** Throws like `openPack`, or a `CorruptionError` if the pack is malformed. */
+  *read<Value extends Column>({ key, build }: ColumnSpec<Value>): WaitingJob<Value> {
+    const { columns } = this.#context;
     const cached = columns.get(this.segment, key) ?? this.#uncachedColumns?.get(key);
     if (cached !== undefined) return cached as Value;
-    const value = yield* part !== null && load !== undefined ? load(part, this) : build(yield* this.openPack(), this);
+    const value = yield* build(yield* this.openPack(), this);
     if (!columns.add(this.segment, key, value)) (this.#uncachedColumns ??= new Map()).set(key, value);
     yield;
     return value;

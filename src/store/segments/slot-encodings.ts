@@ -1,11 +1,10 @@
 /**
  * How a run index stores one number per slot. Unlike a pack, it has no dependencies between the spans of a trace, so
- * each column decodes in one sequential pass. The decoders throw `CorruptionError`.
+ * each column decodes in one sequential pass. query/vector/wasm/sections.ts has the decoders.
  */
 import { nsPerSecond } from '../../common/units.ts';
 import { toDataView } from '../record.ts';
-import { ByteWriter, VarintReader } from '../varint.ts';
-import { assertFullyRead } from './scan-index-format.ts';
+import { ByteWriter } from '../varint.ts';
 
 type Numbers = Uint16Array | Uint32Array | Float64Array;
 
@@ -17,27 +16,6 @@ export function encodeDeltas(values: Numbers): Uint8Array {
     previous = values[slot] as number;
   }
   return writer.bytes;
-}
-
-/** Fills `values`, whose length must be that of the original. */
-export function decodeDeltas<Values extends Numbers>(bytes: Uint8Array, values: Values): Values {
-  const reader = new VarintReader(bytes);
-  let offset = 0;
-  for (let slot = 0, value = 0; slot < values.length; slot += 1) {
-    const byte = bytes[offset] as number;
-    if (byte < 0x80) {
-      value += (byte >> 1) ^ -(byte & 1);
-      offset += 1;
-    } else {
-      reader.offset = offset;
-      value += reader.readSigned();
-      ({ offset } = reader);
-    }
-    values[slot] = value;
-  }
-  reader.offset = offset;
-  assertFullyRead(reader);
-  return values;
 }
 
 /** 2^32 ns are four seconds and this remainder, and a second is 2^9 times `secondOddFactor` ns. */
@@ -76,7 +54,6 @@ const chunkScale = 2 ** chunkBits;
 // Indexed by size.
 const storedBitCounts = Uint8Array.from({ length: 256 }, (_, size) => Math.max(0, Math.floor(size / 3) - 1));
 const leadingOnes = Float64Array.from(storedBitCounts, (bitCount, size) => (size < 3 ? 0 : 2 ** bitCount));
-const sizeUnitsNs = Float64Array.from(storedBitCounts, (_, size) => unitsNs[size % 3] as number);
 
 const isMultiple = (value: number, unit: number): boolean => Math.floor(value / unit) * unit === value;
 
@@ -102,21 +79,4 @@ export function encodeDurations(durationsNs: Float64Array): EncodedDurations {
     }
   }
   return { sizes, bits: bits.subarray(0, (position >>> 3) + 4) };
-}
-
-export function decodeDurations({ sizes, bits }: EncodedDurations): Float64Array {
-  const durationsNs = new Float64Array(sizes.length);
-  const view = toDataView(bits);
-  for (let slot = 0, position = 0; slot < sizes.length; slot += 1) {
-    const size = sizes[slot] as number;
-    let remaining = storedBitCounts[size] as number;
-    let value = leadingOnes[size] as number;
-    let scale = 1;
-    for (; remaining > chunkBits; remaining -= chunkBits, position += chunkBits, scale *= chunkScale)
-      value += scale * ((view.getInt32(position >>> 3, true) >> (position & 7)) & (chunkScale - 1));
-    value += scale * ((view.getInt32(position >>> 3, true) >> (position & 7)) & ((1 << remaining) - 1));
-    position += remaining;
-    durationsNs[slot] = value * (sizeUnitsNs[size] as number);
-  }
-  return durationsNs;
 }

@@ -140,21 +140,24 @@ describe.each(['node', 'gateway'])('on a %s', (target) => {
     expect(passes).toHaveLength(target === 'node' ? 1 : 2);
   });
 
-  test.each([shopCount, shopCount - 1])('groups are packed only beyond the limit of %i rows', async (maxRows) => {
-    const parameters = {
-      ...range,
-      q: 'n<200',
-      by: 'shop',
-      measure: ['count', 'p50(cents)'],
-      sort: 'p50(cents)',
-      order: 'asc',
-    };
-    const expected = await fetchAggregate(getUrl(), parameters);
-    overrideLimit('aggregateRowsMax', maxRows);
-    const passes = watchPasses();
-    expect(await fetchAggregate(getUrl(), parameters)).toEqual(expected);
-    expect(passes.some(([, query]) => query.groupPartition)).toBe(maxRows < shopCount);
-  });
+  test.each([shopCount, shopCount - 1])(
+    'only a gateway ranks in a pass of its own, beyond the limit of %i rows',
+    async (maxRows) => {
+      const parameters = {
+        ...range,
+        q: 'n<200',
+        by: 'shop',
+        measure: ['count', 'p50(cents)'],
+        sort: 'p50(cents)',
+        order: 'asc',
+      };
+      const expected = await fetchAggregate(getUrl(), parameters);
+      overrideLimit('aggregateRowsMax', maxRows);
+      const passes = watchPasses();
+      expect(await fetchAggregate(getUrl(), parameters)).toEqual(expected);
+      expect(passes.some(([, query]) => query.groupPartition)).toBe(target === 'gateway' && maxRows < shopCount);
+    },
+  );
 
   test('without a timeout, too many values give a marked estimate, and too many groups an error', async () => {
     for (const by of [[], 'plan'])

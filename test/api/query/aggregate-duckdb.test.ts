@@ -87,7 +87,7 @@ const scenarios = [
   { name: 'all spans', q: '', where: 'true', by: ['currency'] },
   { name: 'three keys', q: 'cents>0', where: 'cents > 0', by: ['service', 'currency', 'shard'] },
   { name: 'two passes', q: 'service:pay', where: "service = 'pay'", by: ['buyer'], maxTallies: 50 },
-  { name: 'packed groups', q: '', where: 'true', by: ['buyer'], maxRows: 50 },
+  { name: 'a ranking pass', q: '', where: 'true', by: ['buyer'], maxRows: 50 },
   {
     name: 'whole traces',
     q: '{service:pay} {error currency=EUR shard=1}',

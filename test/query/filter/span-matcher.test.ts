@@ -6,9 +6,8 @@ import { tracesToJson } from '../../../src/otlp/json/json-encode.ts';
 import { SpanFields } from '../../../src/otlp/span-fields.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { WireError } from '../../../src/otlp/wire.ts';
-import { SubstringFinder } from '../../../src/query/filter/substring-finder.ts';
-import type { SpanCondition, StringTest, ValueTest } from '../../../src/query/language/query.ts';
 import { compileSpanCondition } from '../../../src/query/filter/span-matcher.ts';
+import type { SpanCondition, StringTest, ValueTest } from '../../../src/query/language/query.ts';
 import { parseTraceql } from '../../../src/query/traceql/parse.ts';
 import { toCandidateCondition } from '../../../src/query/traceql/translate.ts';
 import { generateExport } from '../../fuzz/generate-export.ts';
@@ -26,7 +25,6 @@ import { generateSpanCondition } from '../random-query.ts';
 function matchSpans(request: Uint8Array, condition: SpanCondition): boolean[] {
   const matcher = compileSpanCondition(condition);
   const fields = new SpanFields();
-  const finder = new SubstringFinder(Buffer.from(request));
   const { scopes, spans, spanCount } = walkExportSync(request, limits);
   return Array.from({ length: spanCount }, (_, row) => {
     const scope = scopes[spans.scope[row] ?? -1];
@@ -37,7 +35,8 @@ function matchSpans(request: Uint8Array, condition: SpanCondition): boolean[] {
     const isMatch = matches(request, fields);
     if (verdict !== 'some') expect(isMatch).toBe(verdict === 'all');
     // A search skips spans that lack the required substring, so they must not match.
-    if (requiredSubstring !== null && !finder.contains(requiredSubstring, { start, end })) expect(isMatch).toBe(false);
+    if (requiredSubstring !== null && !Buffer.from(request.subarray(start, end)).includes(requiredSubstring))
+      expect(isMatch).toBe(false);
     return isMatch;
   });
 }

@@ -3,10 +3,9 @@ import { expect, test } from 'vitest';
 import type { AggregateResponse } from '../../../src/common/aggregate-response.ts';
 import { parseMeasure } from '../../../src/common/measures.ts';
 import { nsPerMinute } from '../../../src/common/units.ts';
-import { getPrimarySpanCondition } from '../../../src/query/language/query-rewrites.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
+import { getPrimarySpanCondition } from '../../../src/query/language/query-rewrites.ts';
 import { measureSpans } from '../../../src/service/measure-spans.ts';
-import { overrideLimit } from '../../api/query/aggregate-client.ts';
 import type { NaiveSpan } from '../../query/naive-search.ts';
 import { type PlainAttributes, type PlainValue, toAnyValue, toKeyValues } from '../../support/json-logs.ts';
 import { SeededRandom, testSeed } from '../../support/seeded-random.ts';
@@ -97,8 +96,6 @@ test('decimals are summed exactly, and a result that lost digits is marked', asy
     expect([service, total.values[0], measures[0]?.isApproximate]).toEqual([service, sum, isApproximate]);
   }
   expect(await measure('service:long', ['max(amount)'])).toMatchObject({ measures: [{ isApproximate: true }] });
-  // With so few rows, the groups are ranked in their packed form.
-  overrideLimit('aggregateRowsMax', 10);
   expect(toTable(await measure('service:scales or service:strings', ['sum(amount)'], 'trace'))).toSatisfy(
     (table: object) => Object.values(table).join() === '19.99,7,5.01,2.2,1.1,0.12345678,0.1,1e-8,-25.1',
   );

@@ -8,10 +8,10 @@ import type { CountAccuracy } from '../../../src/common/api-types.ts';
 import { toFineBucket } from '../../../src/common/duration-buckets.ts';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
+import { parseMeasure } from '../../../src/common/measures.ts';
 import { minuteMs, nsPerMinute, nsPerMs } from '../../../src/common/units.ts';
 import { kindTag } from '../../../src/otlp/span-fields.ts';
-import type { SpanSeries } from '../../../src/query/statistics/grouped-spans.ts';
-import { ByteKeys } from '../../../src/store/byte-keys.ts';
+import { sumCounts } from '../../../src/query/counts.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
 import type { GroupField, GroupKey } from '../../../src/query/language/group-key.ts';
 import {
@@ -20,10 +20,15 @@ import {
   type StringTest,
   type TraceCondition,
 } from '../../../src/query/language/query.ts';
+import type { MeasureRequest } from '../../../src/query/measure/group-ranking.ts';
+import { MeasureTable } from '../../../src/query/measure/measure-table.ts';
 import { createStepsWithin, type TimeSteps } from '../../../src/query/scan/time-steps.ts';
+import type { SpanSeries } from '../../../src/query/statistics/grouped-spans.ts';
 import { type TimeRangeNs, toTimeRangeNs } from '../../../src/query/time-range.ts';
 import { type BaseMetric, listBaseMetrics } from '../../../src/query/traceql/metrics.ts';
 import { parseTraceql } from '../../../src/query/traceql/parse.ts';
+import { measureSpans } from '../../../src/service/measure-spans.ts';
+import { StatisticsService } from '../../../src/service/statistics.ts';
 import type { NodeReadApi } from '../../../src/service/trace-store.ts';
 import {
   getCalledAddress,
@@ -38,10 +43,6 @@ import type { SeededRandom } from '../../support/seeded-random.ts';
 import { getStartNs, hasEvenKind, type JoinedSpan, matchesStoredSpan, searchStoredSpans } from './naive-store.ts';
 import { findValue, listKeyValues, listTexts, sumHundredths, toSumsByKey } from './naive-values.ts';
 import { attributeKeys, nowNs, serviceNames, tenantNames, workloadMinutes, writerNames } from './random-workload.ts';
-import { parseMeasure } from '../../../src/common/measures.ts';
-import { measureSpans } from '../../../src/service/measure-spans.ts';
-import type { MeasureRequest } from '../../../src/query/measure/group-ranking.ts';
-import { StatisticsService } from '../../../src/service/statistics.ts';
 
 export interface Trial {
   readonly random: SeededRandom;
@@ -494,12 +495,22 @@ async function checkAmounts(trial: Trial): Promise<void> {
  * smaller, because the tallies of this small workload outweigh them. Resolves with null if the query is refused.
  */
 async function measureWithinKeys({ api }: Trial, request: MeasureRequest, maxKeys: number) {
-  const { aggregateRowsMax, queryMemoryBytes } = limits;
+  const keyBytes = Math.floor(limits.queryMemoryBytes / 2 / maxKeys);
   const passes = vi.spyOn(StatisticsService.prototype, 'tabulateSpans');
-  const sizes = vi.spyOn(ByteKeys.prototype, 'memoryBytes', 'get').mockImplementation(function (this: ByteKeys) {
-    return Math.floor((this.size * queryMemoryBytes) / 2 / maxKeys);
+  const rowSizes = vi.spyOn(MeasureTable.prototype, 'tallyBytes', 'get').mockImplementation(function (
+    this: MeasureTable,
+  ) {
+    return this.plan.selectedGroups === null ? this.rows.rowCount * keyBytes : this.rows.rowBytes;
   });
-  Object.assign(limits, { aggregateRowsMax: 16 });
+  const valueSizes = vi.spyOn(MeasureTable.prototype, 'valueBytes', 'get').mockImplementation(function (
+    this: MeasureTable,
+  ) {
+    const { kernel, address } = this.rows;
+    const counts = this.plan.distincts.map(
+      (_, position) => kernel.op.countKeys(kernel.op.getDistinctValues(address, position)) - 1,
+    );
+    return this.hasValues ? sumCounts(counts) * keyBytes : 0;
+  });
   try {
     const { result } = await api.runLong({ timeoutMs: 60 * minuteMs }, (reads) =>
       measureSpans(reads, 'stale', request),
@@ -509,8 +520,7 @@ async function measureWithinKeys({ api }: Trial, request: MeasureRequest, maxKey
     if (error instanceof QuorateError && error.limit === 'queryPartitionsMax') return null;
     throw error;
   } finally {
-    Object.assign(limits, { aggregateRowsMax });
-    for (const spy of [passes, sizes]) spy.mockRestore();
+    for (const spy of [passes, rowSizes, valueSizes]) spy.mockRestore();
   }
 }
 

@@ -69,7 +69,7 @@ async function launch(settings: NodeSettings = packingNode, resent: readonly num
   ];
   const readChunk = (run: IndexedRun, chunk: number) =>
     store.contents.get(toByteKey(chunkKey(run, chunk))) as Uint8Array;
-  const select = vi.spyOn(RunSession.prototype, 'select');
+  const select = vi.spyOn(RunSession.prototype, 'collect');
   onTestFinished(() => select.mockRestore());
   return {
     cluster,

@@ -1,10 +1,12 @@
 /** Aggregations of spans that have several values for each key, and are therefore in many groups. */
 import { expect, test } from 'vitest';
 import { MiB } from '../../../src/common/units.ts';
+import { runSync } from '../../../src/platform/executor.ts';
 import { allKeys } from '../../../src/query/keys/key-partition.ts';
 import { MemoryBudget } from '../../../src/query/keys/memory-budget.ts';
 import { type MeasureQuery, planMeasures } from '../../../src/query/measure/measure-plan.ts';
 import { MeasureTable } from '../../../src/query/measure/measure-table.ts';
+import { encodeTable, mergeEncodedTable } from '../../../src/query/measure/table-encoding.ts';
 import { measureSpans } from '../../../src/service/measure-spans.ts';
 import { EngineCluster, inMemoryNode } from './engine-cluster.ts';
 import { allSpans, createSpan, lastHour, listNumbers } from './plain-spans.ts';
@@ -19,8 +21,9 @@ function createValues(span: number, valueLength: number): Record<(typeof request
 
 function fillTable(table: MeasureTable, spanCount: number): MeasureTable {
   for (const span of listNumbers(spanCount)) {
-    const tally = table.addSpans(table.toRowId(Object.values(createValues(span, 36))), 0, 1, false);
-    table.addValue(tally, 0, Uint8Array.of(span), 0, 1);
+    const rows = table.openRows(Object.values(createValues(span, 36)), 0);
+    table.addSpans(rows, 1, false);
+    if (table.plan.distincts.length > 0) table.addValues(rows, 0, [new Uint8Array(16).fill(span)], 1);
   }
   table.settle();
   return table;
@@ -50,17 +53,17 @@ test('a span in 1,000 groups with keys of 3 KB counts among the others, with a w
 });
 
 test('a table overflows if its rows fit in memory, but the keys of their groups do not', () => {
-  const table = new MeasureTable(planMeasures(request), new MemoryBudget(2 * MiB).open());
+  const table = new MeasureTable(planMeasures(request), { memory: new MemoryBudget(2 * MiB).open() });
   expect(fillTable(table, 20).overflow).toMatchObject({ cause: 'tallies' });
 });
 
-test('a ranking yields after each tally and each value set whose span is in many groups', () => {
+test('a ranking yields after each row whose span is in many groups', () => {
   const query: MeasureQuery = { ...request, measures: [{ kind: 'traces' }], distinctState: 'values' };
+  const source = fillTable(new MeasureTable(planMeasures(query)), 5);
   const plan = planMeasures({ ...query, groupPartition: allKeys });
-  const encoding = fillTable(new MeasureTable(plan, null), 5).encode();
-  let step = encoding.next();
-  while (step.done !== true) step = encoding.next();
-  const ranking = new MeasureTable(plan, new MemoryBudget().open());
-  expect([...ranking.merge(step.value)].length).toBeGreaterThanOrEqual(10);
-  expect([ranking.groups?.size, ranking.groups?.valueCounts.get(4_999)]).toEqual([5_000, 1]);
+  const [local, remote] = [new MeasureTable(plan), new MeasureTable(plan)];
+  expect([...local.merge(source.toPart())].length).toBeGreaterThanOrEqual(5);
+  expect([...mergeEncodedTable(remote, runSync(encodeTable(source)))].length).toBeGreaterThanOrEqual(10);
+  for (const { rows } of [local, remote])
+    expect([rows.rowCount, rows.readTally(4_999, true).distincts[0]?.exactCount]).toEqual([5_000, 1]);
 });

@@ -14,15 +14,15 @@ import { EngineCluster, inMemoryNode, type NodeSettings, openNode, packingNode }
 import { countGroups, createSpan, listNumbers, minuteSteps, toTraceId } from './plain-spans.ts';
 
 test('every task is registered for the worker threads under a name of its own', async () => {
-  const pattern = /^export const (\w+)(?:: (?:Scan|Run)?Task<| = defineColumnTask\()/gm;
+  const pattern = /^export const (\w+)(?:: (?:Scan|Run)?Task<| = define(?:Column|Scan)Task[<(])/gm;
   const declarations = globSync(join(import.meta.dirname, '../../../src/**/*.ts')).flatMap((file) =>
     Array.from(readFileSync(file, 'utf8').matchAll(pattern), ([, name = '']) => ({ file, name })),
   );
   expect(declarations.length).toBeGreaterThan(5);
   for (const { file, name } of declarations) {
     const exported = (await import(file)) as Record<string, unknown>;
-    const declared = exported[name] as AnyTask | Record<'forPacks' | 'forRun', AnyTask>;
-    for (const task of 'forPacks' in declared ? [declared.forPacks, declared.forRun] : [declared])
+    const declared = exported[name] as AnyTask | Record<'forPacks' | 'forRuns', AnyTask>;
+    for (const task of 'forPacks' in declared ? [declared.forPacks, declared.forRuns] : [declared])
       expect(findWorkerTask(task.name), name).toBe(task);
   }
 });

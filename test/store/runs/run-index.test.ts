@@ -1,36 +1,39 @@
 /** A run index gives the same answers as its packs, whatever the encoding of the spans. */
 import { expect, test } from 'vitest';
-import { kindTag, nameTag, SpanFields, statusTag } from '../../../src/otlp/span-fields.ts';
+import { kindTag, nameTag, statusTag } from '../../../src/otlp/span-fields.ts';
 import { runSync, synchronousExecutor } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { runWaitingJob, type WaitingJob, waitFor } from '../../../src/platform/waiting-job.ts';
-import { readSegmentSteps } from '../../../src/query/scan/segment-steps.ts';
-import type { StepGrid } from '../../../src/query/scan/step-grid.ts';
-import { localizeGrid, undecidedStep } from '../../../src/query/scan/tick-steps.ts';
+import { findGridStep, localizeGrid, type StepGrid } from '../../../src/query/scan/step-grid.ts';
+import type { Kernel } from '../../../src/query/vector/kernel.ts';
+import { PackPart } from '../../../src/query/vector/pack-part.ts';
+import { ColumnUnavailableError, Fields, type Part } from '../../../src/query/vector/part.ts';
+import { RunBatch, type RunReader } from '../../../src/query/vector/run-batch.ts';
+import { RunPart } from '../../../src/query/vector/run-part.ts';
+import { ignoreScopes } from '../../../src/query/vector/scope-classifier.ts';
+import { StepBounds } from '../../../src/query/vector/step-bounds.ts';
+import { rejected, unresolved } from '../../../src/query/vector/vector-constants.ts';
 import type { Entry } from '../../../src/raft/types.ts';
 import { Pack } from '../../../src/store/packs/pack.ts';
 import { buildRunIndex, verifyRunIndex } from '../../../src/store/runs/run-builder.ts';
-import { RunReader } from '../../../src/store/runs/run-reader.ts';
-import { defineClassColumn } from '../../../src/store/segments/class-column.ts';
-import * as columns from '../../../src/store/segments/columns.ts';
-import { ColumnUnavailableError, Segment, SegmentReader } from '../../../src/store/segments/segment.ts';
-import {
-  decodeDeltas,
-  decodeDurations,
-  encodeDeltas,
-  encodeDurations,
-  getTickStartNs,
-  toTick,
-} from '../../../src/store/segments/slot-encodings.ts';
-import { OtlpWorkload } from '../../support/otlp-workload.ts';
-import { SeededRandom, testSeed } from '../../support/seeded-random.ts';
+import type { RunLayout } from '../../../src/store/runs/run-format.ts';
+import { Segment, SegmentReader } from '../../../src/store/segments/segment.ts';
+import { encodeDeltas, encodeDurations, getTickStartNs, toTick } from '../../../src/store/segments/slot-encodings.ts';
+import { acquireKernel, readDoubles, readVector } from '../../query/vector/kernel-fixtures.ts';
 import { encodeJsonExport } from '../../service/engine/engine-cluster.ts';
 import { toKeyValues } from '../../support/json-logs.ts';
+import { OtlpWorkload } from '../../support/otlp-workload.ts';
+import { SeededRandom, testSeed } from '../../support/seeded-random.ts';
 import { createRandomLog, LogBuilder, logStartMs, otherCodec, packEntries } from '../packs/pack-fixtures.ts';
 import { attributeKeys } from '../packs/unusual-exports.ts';
 import { collectValues } from '../segments/collect-values.ts';
 
-const noCache = { internScope: <Scope>(scope: Scope) => scope, get: () => undefined, add: () => false };
+const noCache = {
+  internScope: <Scope>(scope: Scope) => scope,
+  get: () => undefined,
+  hasRoom: () => false,
+  add: () => false,
+};
 const run = <Result>(job: WaitingJob<Result>): Promise<Result> => runWaitingJob(synchronousExecutor, job);
 
 class IndexedRun {
@@ -54,20 +57,42 @@ class IndexedRun {
     );
     const range = { first: (packs[0] as Pack).first, last: (packs.at(-1) as Pack).last };
     this.first = range.first;
-    this.reader = new RunReader(new Segment(range, range), {
+    const batch = new RunBatch([new Segment(range, range)], {
       codec: realCodec,
       columns: noCache,
-      usedColumns: new Set(),
-      readChunks: async (numbers) => numbers.map((number) => this.chunks[number] as Uint8Array),
+      readChunks: async (requests) => requests.map(({ chunks }) => chunks.map((n) => this.chunks[n] as Uint8Array)),
     });
+    this.reader = batch.runs[0] as RunReader;
+  }
+
+  async readLayout(): Promise<RunLayout> {
+    return (await run(this.reader.readHeader())).directory.layout;
+  }
+
+  async listParts(kernel = acquireKernel()): Promise<Part[]> {
+    const { scopes } = await run(this.reader.readHeader());
+    return scopes.map((partScopes, number) => new RunPart(kernel, this.reader, number, partScopes));
+  }
+
+  async listPackParts(kernel = acquireKernel()): Promise<PackPart[]> {
+    const parts = await Promise.all(this.packReaders.map((reader) => run(PackPart.open(kernel, reader))));
+    return parts.filter((part) => part !== null);
   }
 
   /** Describes every span that the index covers, in a canonical order. */
-  async describe(source: 'index' | 'packs', keys: readonly string[]): Promise<string[]> {
-    const uncovered = Array.from((await run(this.reader.readLayout())).uncoveredEntries, (entry) => this.first + entry);
+  async describe(
+    source: 'index' | 'packs',
+    keys: readonly string[],
+    kernel: Kernel = acquireKernel(),
+  ): Promise<string[]> {
+    const uncovered = Array.from((await this.readLayout()).uncoveredEntries, (entry) => this.first + entry);
     const spans: [entry: number, description: string][] = [];
-    for (const reader of source === 'index' ? await run(this.reader.listParts()) : this.packReaders)
-      spans.push(...(await run(describeSlots(reader, keys))));
+    const mark = kernel.op.markScratch();
+    for (const part of source === 'index' ? await this.listParts(kernel) : await this.listPackParts(kernel))
+      spans.push(
+        ...(await run(describeSlots(part, part instanceof PackPart ? part.reader.segment.first : this.first, keys))),
+      );
+    kernel.op.releaseScratch(mark);
     return spans
       .filter(([entry]) => source === 'index' || !uncovered.includes(entry))
       .map(String)
@@ -75,40 +100,46 @@ class IndexedRun {
   }
 }
 
-function* describeSlots(reader: SegmentReader, keys: readonly string[]): WaitingJob<[number, string][]> {
+function* describeSlots(part: Part, firstEntry: number, keys: readonly string[]): WaitingJob<[number, string][]> {
+  const { kernel, slotCount, scopes } = part;
   const projection = { fieldTags: [nameTag, kindTag, statusTag], attributeKeys: keys, readsRoot: true };
-  const { codes, sizes, scopeNumbers, spans, offsets } = yield* reader.read(defineClassColumn(projection));
-  const [scopes, fields] = [yield* columns.readScopes(reader), new SpanFields()];
-  const classes = Array.from(scopeNumbers, (scope, spanClass) => {
-    fields.read(spans, offsets[spanClass] as number, offsets[spanClass + 1] as number);
+  const classes = yield* part.readClasses(new Fields(projection), { distinct: scopes, positions: [...scopes.keys()] });
+  const descriptions: string[] = [];
+  const positions = kernel.op.createVector(unresolved, classes.count);
+  yield* classes.resolve(positions, (scope, span, fields) => {
     const values: string[] = [];
-    for (const key of keys) collectValues(key, values).matchesSpan(spans, fields);
-    const name = spans.toString('latin1', fields.nameOffset, fields.nameOffset + fields.nameLength);
-    const scopeText = Object.values(scopes[scope] ?? {}).map((bytes) =>
-      Buffer.from(bytes as Uint8Array).toString('base64'),
+    for (const key of keys) collectValues(key, values).matchesSpan(span, fields);
+    const name = span.toString('latin1', fields.nameOffset, fields.nameOffset + fields.nameLength);
+    const scopeText = Object.values(scope).map((bytes) => Buffer.from(bytes as Uint8Array).toString('base64'));
+    return (
+      descriptions.push(
+        JSON.stringify([scopeText, name, fields.kind, fields.statusCode, fields.isRoot(span), values]),
+      ) - 1
     );
-    return JSON.stringify([scopeText, name, fields.kind, fields.statusCode, fields.isRoot(spans), values]);
   });
-  const slotsByClass = Map.groupBy(codes, (code) => code);
-  expect([...sizes]).toEqual(classes.map((_, spanClass) => slotsByClass.get(spanClass)?.length));
-  const { entries, timesMs } = yield* reader.read(columns.entryColumn);
-  const [{ ticks }, { durationsNs }] = [
-    yield* reader.read(columns.startTickColumn),
-    yield* reader.read(columns.durationColumn),
-  ];
-  const [{ ids }, { traces }] = [
-    yield* reader.read(columns.traceIdColumn),
-    yield* reader.read(columns.slotTraceColumn),
-  ];
-  return Array.from(codes, (code, slot) => {
-    const [entry, trace] = [entries[slot] as number, traces[slot] as number];
-    const traceId = Buffer.from(ids.subarray(16 * trace, 16 * trace + 16)).toString('hex');
+  const codes = readVector(kernel, classes.expand(positions), slotCount);
+  expect(new Set(codes).size, 'every class has a slot').toBe(classes.count);
+  const entries = yield* part.readEntries();
+  const timesMs = yield* part.readEntryTimes();
+  const { starts, areTicks } = yield* part.readStarts();
+  const durationsNs = yield* part.readDurations();
+  const { ids, slotTraces } = yield* part.readTraces();
+  return codes.map((code, slot) => {
+    const entry = kernel.getWord(entries, slot);
+    const low = kernel.getWord(starts, 2 * slot) >>> 0;
+    const high = kernel.getWord(starts, 2 * slot + 1) >>> 0;
+    const tick = areTicks ? high * 2 ** 32 + low : toTick(low, high);
+    const id = kernel.getWord(ids, kernel.getWord(slotTraces, slot));
+    const traceId = kernel.bytes.toString('hex', id, id + 16);
     return [
-      reader.segment.first + entry,
-      [classes[code], timesMs[entry], ticks[slot], durationsNs[slot], traceId].join(),
+      firstEntry + entry,
+      [descriptions[code], kernel.getDouble(timesMs, entry), tick, kernel.getDouble(durationsNs, slot), traceId].join(),
     ];
   });
 }
+
+const countClasses = async (part: Part, key: string): Promise<number> =>
+  (await run(part.readClasses(new Fields({ attributeKeys: [key] }), ignoreScopes(part)))).count;
 
 const random = new SeededRandom(testSeed);
 const workload = new OtlpWorkload({ seed: 3, batches: 16, spansPerBatch: 512, startMs: logStartMs });
@@ -133,15 +164,16 @@ function indexSpans(spans: readonly PlainSpan[]): IndexedRun {
 }
 
 test('the columns of unusual spans equal those of their packs, unless the index omits them', async () => {
+  const kernel = acquireKernel();
   let comparedCount = 0;
   for (let round = 0; round < 40; round += 1) {
     const indexed = new IndexedRun(createRandomLog(random, random.between(1, 5)));
     for (const keys of [[], ...[...attributeKeys, 'event.name'].map((key) => [key, random.pick(attributeKeys)])]) {
-      const described = await indexed.describe('index', keys).catch((error: unknown) => {
+      const described = await indexed.describe('index', keys, kernel).catch((error: unknown) => {
         if (keys.length > 0 && error instanceof ColumnUnavailableError) return null;
         throw error;
       });
-      if (described !== null) expect(described).toEqual(await indexed.describe('packs', keys));
+      if (described !== null) expect(described).toEqual(await indexed.describe('packs', keys, kernel));
       if (keys.length > 0) comparedCount += described?.length ?? 0;
     }
   }
@@ -153,7 +185,7 @@ test('ordinary spans are all covered, in several parts, and the index is much sm
   const described = await shop.describe('index', keys);
   expect(described).toEqual(await shop.describe('packs', keys));
   expect(described).toHaveLength(16 * 512);
-  expect((await run(shop.reader.listParts())).length).toBeGreaterThan(1);
+  expect((await shop.listParts()).length).toBeGreaterThan(1);
   expect(Buffer.concat(shop.chunks).length / Buffer.concat(shop.records).length).toBeLessThan(0.6);
 });
 
@@ -164,15 +196,14 @@ test('a small service keeps a column that is too large in a large one', async ()
       values: { id: random.bytes(24).toString('base64') },
     })),
   );
-  const [small, large] = (await run(indexed.reader.listParts())) as [SegmentReader, SegmentReader];
-  const column = defineClassColumn({ attributeKeys: ['id'] });
-  expect((await run(small.read(column))).classCount).toBe(100);
-  await expect(run(large.read(column))).rejects.toThrow(ColumnUnavailableError);
+  const [small, large] = (await indexed.listParts()) as [Part, Part];
+  expect(await countClasses(small, 'id')).toBe(100);
+  await expect(countClasses(large, 'id')).rejects.toThrow(ColumnUnavailableError);
 });
 
 test('many small services share a bounded number of parts', async () => {
   const indexed = indexSpans(Array.from({ length: 2_000 }, (_, n) => ({ service: `service ${n}` })));
-  expect((await run(indexed.reader.listParts())).length).toBeLessThanOrEqual(97);
+  expect((await indexed.listParts()).length).toBeLessThanOrEqual(97);
   expect(await indexed.describe('index', [])).toEqual(await indexed.describe('packs', []));
 });
 
@@ -183,9 +214,9 @@ test.each([
   'with $keyCount attribute names, an unlisted one is known to be absent: $isListed',
   async ({ keyCount, isListed }) => {
     const indexed = indexSpans(Array.from({ length: keyCount }, (_, n) => ({ values: { [`key ${n}`]: '' } })));
-    const [part] = (await run(indexed.reader.listParts())) as [SegmentReader];
-    const read = run(part.read(defineClassColumn({ attributeKeys: ['absent'] })));
-    if (isListed) expect((await read).classCount).toBe(1);
+    const [part] = (await indexed.listParts()) as [Part];
+    const read = countClasses(part, 'absent');
+    if (isListed) expect(await read).toBe(1);
     else await expect(read).rejects.toThrow(ColumnUnavailableError);
   },
 );
@@ -193,18 +224,17 @@ test.each([
 test('spans near whole seconds get the same steps as from the pack, unless a boundary splits their second', async () => {
   const timesNs = [5e9, 6e9, 7e9].flatMap((secondNs) => [-1, 0, 1, 2, 5e8].map((offsetNs) => secondNs + offsetNs));
   const indexed = indexSpans(timesNs.map((startNs) => ({ startNs })));
-  const [part] = (await run(indexed.reader.listParts())) as [SegmentReader];
-  const { starts } = await run(indexed.reader.readLayout());
+  const [part] = (await indexed.listParts()) as [Part];
+  const { starts } = await indexed.readLayout();
+  const [packPart] = (await indexed.listPackParts()) as [PackPart];
   /** The duration of a span is its position in `timesNs`. */
-  const readSteps = async (reader: SegmentReader, grid: StepGrid, firstStep = 0): Promise<number[]> => {
-    const [steps, { durationsNs }] = [
-      await run(readSegmentSteps(grid, reader)),
-      await run(reader.read(columns.durationColumn)),
-    ];
-    const slotSteps = new Int32Array(timesNs.length).fill(steps === null ? -1 : 0);
-    steps?.write?.(slotSteps);
-    const toStep = (step: number): number => (step < 0 ? step : firstStep + (steps?.first ?? 0) + step);
-    return timesNs.map((_, n) => toStep(slotSteps[durationsNs.indexOf(n)] as number));
+  const readSteps = async (source: Part, grid: StepGrid, firstStep = 0): Promise<number[]> => {
+    const steps = await run(source.readSteps(new StepBounds(grid)));
+    const durationsNs = readDoubles(source.kernel, await run(source.readDurations()), source.slotCount);
+    return timesNs.map((_, n) => {
+      const step = steps.kind === 'common' ? steps.step : source.kernel.getWord(steps.steps, durationsNs.indexOf(n));
+      return step < 0 ? step : firstStep + step;
+    });
   };
   for (const originNs of [0n, 1n, 2n])
     for (const stepNs of [250_000_000n, 1_000_000_000n, 1_500_000_000n])
@@ -212,11 +242,14 @@ test('spans near whole seconds get the same steps as from the pack, unless a bou
         for (const toNs of [8e9 - 1, ...timesNs.slice(-5)].map(BigInt)) {
           const grid = { originNs, stepNs, count: 26, time: { fromNs, toNs } };
           const local = localizeGrid(grid, starts);
-          const actual = await readSteps(part, local?.grid ?? grid, local?.firstStep);
-          const expected = await readSteps(indexed.packReaders[0] as SegmentReader, grid);
+          const actual = await readSteps(part, local.grid, local.firstStep);
+          const expected = await readSteps(packPart, grid);
+          expect(expected).toEqual(
+            timesNs.map(BigInt).map((ns) => (ns < fromNs || ns > toNs ? rejected : findGridStep(grid, ns))),
+          );
           const isAligned = [originNs, fromNs, toNs + 1n].every((ns) => ns % 10n ** 9n <= 1n) && stepNs === 10n ** 9n;
           expect(actual).toEqual(
-            expected.map((step, n) => (!isAligned && actual[n] === undecidedStep ? undecidedStep : step)),
+            expected.map((step, n) => (!isAligned && actual[n] === unresolved ? unresolved : step)),
           );
         }
 });
@@ -224,7 +257,7 @@ test('spans near whole seconds get the same steps as from the pack, unless a bou
 test('a range that moves by whole steps has the same local grid, despite wrong clocks on both sides', async () => {
   const hourNs = 3_600e9;
   const indexed = indexSpans([1, 100, 100.01, 100.02, 200].map((hours) => ({ startNs: Math.round(hours * hourNs) })));
-  const { starts } = await run(indexed.reader.readLayout());
+  const { starts } = await indexed.readLayout();
   const [before, after] = [90, 91].map((hours) => {
     const time = { fromNs: BigInt(hours * hourNs), toNs: BigInt((hours + 20) * hourNs - 1) };
     return localizeGrid({ originNs: time.fromNs, stepNs: 60_000_000_000n, count: 1_200, time }, starts);
@@ -233,14 +266,23 @@ test('a range that moves by whole steps has the same local grid, despite wrong c
 });
 
 test('durations and start seconds of any magnitude survive their encodings', () => {
-  const timesNs = Array.from({ length: 64 }, (_, bits) => 2n ** BigInt(bits + 1) - 1n).flatMap((maxNs) => {
+  const timesNs = Array.from({ length: 64 }, (_, bit) => 2n ** BigInt(bit + 1) - 1n).flatMap((maxNs) => {
     const timeNs = random.bytes(8).readBigUInt64LE() & maxNs;
     return [maxNs, ...[1n, 1_000n, 1_000_000n, 1_000_000_000n].map((unitNs) => timeNs - (timeNs % unitNs))];
   });
   const durationsNs = Float64Array.from(timesNs, Number);
-  expect(decodeDurations(encodeDurations(durationsNs))).toEqual(durationsNs);
+  const kernel = acquireKernel();
+  const { op } = kernel;
+  const { length } = timesNs;
+  const { sizes, bits } = encodeDurations(durationsNs);
+  const bitsStart = kernel.put(bits);
+  const decodedDurations = op.decodeDurations(kernel.put(sizes), length, bitsStart, bitsStart + bits.length);
+  expect(readDoubles(kernel, decodedDurations, length)).toEqual([...durationsNs]);
   const ticks = Float64Array.from(timesNs, (timeNs) => toTick(Number(timeNs & 0xffff_ffffn), Number(timeNs >> 32n)));
-  expect(Array.from(decodeDeltas(encodeDeltas(ticks), new Float64Array(ticks.length)), getTickStartNs)).toEqual(
+  const deltas = encodeDeltas(ticks);
+  const start = kernel.put(deltas);
+  const decodedTicks = op.toDoubles(op.decodeLongDeltas(start, start + deltas.length, length), length);
+  expect(readDoubles(kernel, decodedTicks, length).map(getTickStartNs)).toEqual(
     timesNs.map((timeNs) => (timeNs % 1_000_000_000n === 0n ? timeNs : timeNs - (timeNs % 1_000_000_000n) + 1n)),
   );
 });

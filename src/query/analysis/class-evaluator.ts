@@ -5,7 +5,7 @@ import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { ClassColumn } from '../../store/segments/class-column.ts';
 
 /** `fields` describes a partial span in `bytes`, and is valid only during the call. */
-export type ClassFunction<Result> = (scope: BlockScope, bytes: Buffer, fields: SpanFields) => Result;
+type ClassFunction<Result> = (scope: BlockScope, bytes: Buffer, fields: SpanFields) => Result;
 
 /** Longer values rarely repeat. */
 const maxRememberedSpanBytes = 2 * KiB;
@@ -14,26 +14,16 @@ const maxRememberedClasses = 1_024;
 const maxMemoryBytes = 8 * MiB;
 const entryOverheadBytes = 96;
 
-interface ClassEvaluatorOptions {
-  readonly isCheap?: boolean;
-  /** Scopes with the same key share their results, so it must cover everything that the function reads from a scope. */
-  readonly getScopeKey?: (scope: BlockScope) => string;
-}
-
 export class ClassEvaluator<Result> {
   readonly #evaluate: ClassFunction<Result>;
   readonly #fields = new SpanFields();
-  /** Null if the function is cheaper than a lookup. Scopes are interned, so they are compared by identity. */
-  readonly #resultsByScope: Map<BlockScope, Map<string, Result>> | null;
-  readonly #resultsByScopeKey = new Map<string, Map<string, Result>>();
-  readonly #getScopeKey: ClassEvaluatorOptions['getScopeKey'];
+  /** Scopes are interned, so they are compared by identity. */
+  readonly #resultsByScope = new Map<BlockScope, Map<string, Result>>();
   #memoryBytes = 0;
 
   /** `evaluate` must be pure, and must not return undefined. */
-  constructor(evaluate: ClassFunction<Result>, { isCheap = false, getScopeKey }: ClassEvaluatorOptions = {}) {
-    this.#getScopeKey = getScopeKey;
+  constructor(evaluate: ClassFunction<Result>) {
     this.#evaluate = evaluate;
-    this.#resultsByScope = isCheap ? null : new Map();
   }
 
   evaluate(scopes: readonly BlockScope[], { scopeNumbers, spans, offsets }: ClassColumn, spanClass: number): Result {
@@ -53,18 +43,14 @@ export class ClassEvaluator<Result> {
     return result;
   }
 
-  #getResults(scope: BlockScope): Map<string, Result> | null {
-    if (this.#resultsByScope === null) return null;
+  #getResults(scope: BlockScope): Map<string, Result> {
     if (this.#memoryBytes > maxMemoryBytes) {
       this.#resultsByScope.clear();
-      this.#resultsByScopeKey.clear();
       this.#memoryBytes = 0;
     }
     let results = this.#resultsByScope.get(scope);
     if (results === undefined) {
-      const key = this.#getScopeKey?.(scope);
-      results = (key === undefined ? null : this.#resultsByScopeKey.get(key)) ?? new Map<string, Result>();
-      if (key !== undefined) this.#resultsByScopeKey.set(key, results);
+      results = new Map();
       this.#resultsByScope.set(scope, results);
       this.#memoryBytes += scope.resourceBytes.length + scope.scopeBytes.length;
     }

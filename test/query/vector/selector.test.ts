@@ -3,7 +3,9 @@ import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { runSync } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
-import { compileSegmentSelector } from '../../../src/query/filter/segment-selector.ts';
+import { Kernel } from '../../../src/query/vector/kernel.ts';
+import { PackPart } from '../../../src/query/vector/pack-part.ts';
+import { compileSelector } from '../../../src/query/vector/selector.ts';
 import type { SpanCondition } from '../../../src/query/language/query.ts';
 import { writePack } from '../../../src/store/packs/pack-writer.ts';
 import { Pack } from '../../../src/store/packs/pack.ts';
@@ -25,12 +27,16 @@ function createReader(resourceCount: number): SegmentReader {
   return new SegmentReader(new Segment(pack, pack), { openPack, columns });
 }
 
-const countYields = (condition: SpanCondition, reader: SegmentReader): number =>
-  [...compileSegmentSelector(condition)(reader)].length;
+function countYields(condition: SpanCondition, reader: SegmentReader): number {
+  const job = Kernel.lend(function* (kernel) {
+    return yield* compileSelector(condition)((yield* PackPart.open(kernel, reader)) as PackPart);
+  });
+  return [...job].length;
+}
 
 test('a selector yields between the operands of a long list', () => {
   const operands = Array.from({ length: 400 }, (_, n): SpanCondition => {
-    return { kind: 'trace-id', id: Buffer.from(makeTraceId(n + 1)).toString('hex') };
+    return { kind: 'trace-id', id: Buffer.from(makeTraceId(n + 2)).toString('hex') };
   });
   expect(countYields({ kind: 'or', operands }, createReader(2))).toBeGreaterThanOrEqual(operands.length - 1);
 });

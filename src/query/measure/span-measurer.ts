@@ -1,0 +1,98 @@
+/**
+ * Adds whole spans to a `MeasureTable`. This defines the semantics of an aggregation, which measure-task.ts reproduces
+ * on columns. It takes the rows of the archive, the spans of whole traces, and the spans that columns cannot decide.
+ */
+import { statusCode, traceIdBytes } from '../../otlp/constants.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
+import { createGroupValueReader, type KeyReader, type RootValueReader } from '../aggregate/group-values.ts';
+import { getRootKey, type GroupKey, parseGroupKey } from '../language/group-key.ts';
+import type { SpanCondition } from '../language/query.ts';
+import type { SpanVisitor } from '../scan/span-slice.ts';
+import { findGridStep } from '../scan/step-grid.ts';
+import { fromPortableCondition } from '../tasks/portable-condition.ts';
+import { AmountPairing } from './amount-pairing.ts';
+import { AttributeNumberReader } from './attribute-numbers.ts';
+import { createHashDescriber, toMapArrayCaveat } from './caveats.ts';
+import type { MeasureTable } from './measure-table.ts';
+
+interface MeasurerOptions {
+  /** By default, the plan's `amountCondition`. */
+  readonly condition?: SpanCondition;
+  readonly readRoot?: RootValueReader | undefined;
+}
+
+/** Returns null if the values of the key do not come from the attributes of the span's own scope. */
+export const createKeyDescriber = (key: GroupKey): ((scope: BlockScope) => string) | null =>
+  'attribute' in key && getRootKey(key) === null ? createHashDescriber(key) : null;
+
+export class SpanMeasurer {
+  readonly #readKeys: readonly KeyReader['read'][];
+  readonly #table: MeasureTable;
+  readonly #pairing: AmountPairing | null;
+  readonly #durationPosition: number;
+  /** Per number of the plan. Null unless it is an attribute. */
+  readonly #amountReaders: readonly (AttributeNumberReader | null)[];
+  /** Per distinct count of the plan. Null stands for the trace ID. */
+  readonly #valueReaders: readonly (KeyReader['read'] | null)[];
+
+  constructor(table: MeasureTable, { condition, readRoot }: MeasurerOptions = {}) {
+    const { plan } = table;
+    // Each reader also records how the values of its key are hashed.
+    const watch = (key: GroupKey): KeyReader['read'] => {
+      const reader = createGroupValueReader(key, readRoot);
+      const describe = createKeyDescriber(key);
+      return (scope, bytes, fields) => {
+        const values = reader.read(scope, bytes, fields);
+        if (values !== null && describe !== null) table.caveats.add(describe(scope));
+        return values;
+      };
+    };
+    this.#readKeys = plan.keys.map(watch);
+    this.#table = table;
+    this.#durationPosition = plan.numbers.findIndex(({ attributes }) => attributes === null);
+    this.#amountReaders = plan.numbers.map(({ attributes }) =>
+      attributes === null || attributes.length === 0 ? null : new AttributeNumberReader(attributes),
+    );
+    this.#valueReaders = plan.distincts.map((operand) => (operand === null ? null : watch(parseGroupKey(operand))));
+    this.#pairing =
+      plan.amountCondition &&
+      new AmountPairing(
+        plan,
+        condition ?? fromPortableCondition(plan.amountCondition),
+        plan.keys.map((key) => createGroupValueReader(key, readRoot)),
+      );
+  }
+
+  /** Ignores a span that starts outside the grid's time range. */
+  readonly addSpan: SpanVisitor = (scope, bytes, fields) => {
+    const table = this.#table;
+    const { grid } = table.plan;
+    const { startNs, traceIdOffset } = fields;
+    if (startNs < grid.time.fromNs || startNs > grid.time.toNs) return;
+    const step = findGridStep(grid, startNs);
+    const paired = this.#pairing?.pair(scope, bytes, fields) ?? null;
+    const isMatch = this.#pairing?.isMatch(scope, bytes, fields) ?? true;
+    for (const operand of this.#pairing?.listUnpairedOperands(scope, bytes, fields) ?? [])
+      table.caveats.add(toMapArrayCaveat(operand));
+    if (isMatch) {
+      const keyValues = this.#readKeys.map((read) => read(scope, bytes, fields));
+      const rows = table.openRows(keyValues, step);
+      table.addSpans(rows, 1, fields.statusCode === statusCode.error);
+      if (this.#durationPosition >= 0) table.addAmounts(rows, this.#durationPosition, [fields.durationNs]);
+      for (const [position, read] of this.#valueReaders.entries()) {
+        const values =
+          read === null
+            ? [bytes.subarray(traceIdOffset, traceIdOffset + traceIdBytes)]
+            : (read(scope, bytes, fields) ?? []).map((text) => Buffer.from(text));
+        if (values.length > 0) table.addValues(rows, position, values, 1);
+      }
+      for (const [position, reader] of this.#amountReaders.entries())
+        if (paired === null && reader !== null) table.addAmounts(rows, position, reader.read(scope, bytes, fields));
+    }
+    let lastPosition = -1;
+    for (const { position, keyValues, amounts } of paired ?? []) {
+      table.addAmounts(table.openRows(keyValues, step), position, amounts, isMatch && position !== lastPosition);
+      lastPosition = position;
+    }
+  };
+}

@@ -1,0 +1,94 @@
+/** Reads the amounts of an attribute from the columns of parts. measure/attribute-numbers.ts defines them. */
+import type { WaitingJob } from '../../platform/waiting-job.ts';
+import { AttributeReader } from '../aggregate/attribute-reader.ts';
+import { AttributeNumberReader } from '../measure/attribute-numbers.ts';
+import type { Amount } from '../measure/number-summary.ts';
+import type { GroupTable } from './group-table.ts';
+import type { Doubles, Vector } from './operators.ts';
+import { PlainForm } from './part-classes.ts';
+import { Fields, type Part } from './part.ts';
+import { ScopeClassifier } from './scope-classifier.ts';
+import { no, rejected, yes } from './vector-constants.ts';
+import { combineVerdicts, selectEqual, simplifyVerdicts, type Verdicts } from './verdicts.ts';
+
+interface SlotAmounts {
+  /** Per slot: its only amount, or NaN. */
+  readonly values: Doubles;
+  /** Per slot: its position in `irregular` plus one, or 0 if it has no amounts there. Null if no slot has. */
+  readonly irregularNumbers: Vector | null;
+  /** The amounts of the classes that have several, or one that the operators cannot sum. */
+  readonly irregular: readonly (readonly Amount[])[];
+}
+
+const slotsPerYield = 256;
+
+export class AmountColumn {
+  readonly #table: GroupTable;
+  readonly #position: number;
+  readonly #numbers: AttributeNumberReader;
+  readonly #fields: Fields;
+  readonly #form: PlainForm;
+  readonly #classifier;
+
+  /** `attributes` is in order of precedence, and not empty. `position` is that of the amount in the table. */
+  constructor(attributes: readonly string[], table: GroupTable, position: number) {
+    const readers = attributes.map((name) => new AttributeReader(name));
+    this.#table = table;
+    this.#position = position;
+    this.#numbers = new AttributeNumberReader(attributes);
+    this.#fields = new Fields({ attributeKeys: attributes });
+    this.#form = PlainForm.ofSpanAttribute(attributes[0] as string);
+    this.#classifier = new ScopeClassifier((scope) => {
+      const isInherited = readers.some((reader) => reader.readInherited(scope) !== null);
+      return { key: isInherited ? null : 'none', scope };
+    });
+  }
+
+  *#read(part: Part, mask: Vector): WaitingJob<SlotAmounts> {
+    const { kernel, slotCount } = part;
+    const classes = yield* part.readClasses(this.#fields, yield* this.#classifier.classify(part));
+    const { codes, used } = classes.select(mask);
+    const amounts = kernel.op.readAmounts(classes.address, used, this.#form.put(kernel));
+    const irregular: (readonly Amount[])[] = [];
+    yield* classes.resolve(used, ({ scope }, bytes, fields, code) => {
+      const values = this.#numbers.read(scope, bytes, fields);
+      const [first] = values;
+      if (first === undefined) return 0;
+      if (values.length > 1 || !this.#table.isRegular(first)) return irregular.push(values);
+      kernel.setDouble(amounts, code, first);
+      return 0;
+    });
+    const irregularNumbers = irregular.length === 0 ? null : kernel.op.gather(codes, slotCount, used, 0);
+    return { values: kernel.op.gatherDoubles(codes, slotCount, amounts), irregularNumbers, irregular };
+  }
+
+  /** Selects the slots of the mask that have an amount. */
+  *selectPresent(part: Part, mask: Vector): WaitingJob<Verdicts> {
+    const { values, irregularNumbers } = yield* this.#read(part, mask);
+    const { op } = part.kernel;
+    // NaN counts as equal.
+    const regular = simplifyVerdicts(part, op.compareDoubles(values, part.slotCount, Infinity, yes, no, no));
+    if (irregularNumbers === null) return regular;
+    return combineVerdicts(
+      part,
+      regular,
+      selectEqual(part, op.choose(irregularNumbers, part.slotCount, 0, rejected, 0), 0),
+      'or',
+    );
+  }
+
+  /** Adds the amounts of the selected slots to their rows. */
+  *add(part: Part, mask: Vector, rows: Vector): WaitingJob<void> {
+    const { values, irregularNumbers, irregular } = yield* this.#read(part, mask);
+    const { kernel, slotCount } = part;
+    const { op } = kernel;
+    op.addAmounts(this.#table.address, this.#position, rows, values, slotCount);
+    if (irregularNumbers === null) return;
+    const slots = kernel.copyList(op.listEqual(op.choose(irregularNumbers, slotCount, 0, rejected, 0), slotCount, 0));
+    for (const [count, slot] of slots.entries()) {
+      const amounts = irregular[kernel.getWord(irregularNumbers, slot) - 1] as readonly Amount[];
+      this.#table.addAmounts(kernel.getWord(rows, slot), this.#position, amounts, true);
+      if (count % slotsPerYield === 0) yield;
+    }
+  }
+}

@@ -1,0 +1,172 @@
+/**
+ * Evaluates a condition whose operands all read the same fields, once for each class of a part. The operators decide
+ * tests of an attribute for its plain values. The matcher of whole spans decides everything else.
+ */
+import { isRecordScope, withoutRecordMarker } from '../../otlp/logs/stored-record.ts';
+import type { WaitingJob } from '../../platform/waiting-job.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
+import type { SpanProjection } from '../../store/segments/class-column.ts';
+import { compileSpanCondition, type ScopeMatcher } from '../filter/span-matcher.ts';
+import type { SpanCondition } from '../language/query.ts';
+import type { Kernel } from './kernel.ts';
+import type { Address, Vector } from './operators.ts';
+import { type ClassFunction, type PartClasses, PlainForm, rememberResults } from './part-classes.ts';
+import { Fields, type Part } from './part.ts';
+import { ScopeClassifier } from './scope-classifier.ts';
+import { compileValueTest } from './value-test.ts';
+import { maximum, maybe, minimum, no, unresolved, yes } from './vector-constants.ts';
+import { simplifyVerdicts, type Verdicts } from './verdicts.ts';
+
+interface TestedScope {
+  readonly key: 'none' | 'all' | 'independent' | null;
+  readonly matcher: ScopeMatcher;
+}
+
+/** Returns a verdict per class, which is `maybe` unless the class is plain. `form` is the address of a `PlainForm`. */
+type PlainTest = (kernel: Kernel, classes: PartClasses<unknown>, form: Address) => Generator<void, Vector, void>;
+
+export function flattenOperands(operands: readonly SpanCondition[], kind: 'and' | 'or'): SpanCondition[] {
+  const flattened: SpanCondition[] = [];
+  const stack = operands.toReversed();
+  for (let operand = stack.pop(); operand !== undefined; operand = stack.pop())
+    if (operand.kind === kind) stack.push(...operand.operands.toReversed());
+    else flattened.push(operand);
+  return flattened;
+}
+
+export function hasPredicate(condition: SpanCondition): boolean {
+  const stack = [condition];
+  for (let node = stack.pop(); node !== undefined; node = stack.pop()) {
+    if (node.kind === 'predicate') return true;
+    if ('operands' in node) for (const operand of [node.operands].flat()) stack.push(operand);
+  }
+  return false;
+}
+
+/**
+ * A log record matches a condition only if its own content contributes to the match. That rule applies to the whole
+ * condition, so this strips the record marker to keep `forScope` from applying it to an operand.
+ */
+export function compileScopeMatchers(condition: SpanCondition): (scope: BlockScope) => ScopeMatcher {
+  const matcher = compileSpanCondition(condition);
+  return (scope) => matcher.forScope(isRecordScope(scope) ? withoutRecordMarker(scope) : scope);
+}
+
+const noFields = new Fields({});
+
+/** Selects the spans whose scope passes a test. */
+export function compileScopeTest(passes: (scope: BlockScope) => boolean): (part: Part) => WaitingJob<Verdicts> {
+  const classifier = new ScopeClassifier((scope) => ({ key: passes(scope) ? 'yes' : 'no' }) as const);
+  return function* (part) {
+    const scopes = yield* classifier.classify(part);
+    if (scopes.distinct.length === 1) return scopes.distinct[0]?.key ?? 'no';
+    const classes = yield* part.readClasses(noFields, scopes);
+    const verdicts = part.kernel.putVector(scopes.distinct.map(({ key }) => (key === 'yes' ? yes : no)));
+    return expandVerdicts(part, classes, part.kernel.op.gather(classes.scopePositions, classes.count, verdicts, no));
+  };
+}
+
+/** Gives each slot the verdict of its class. */
+export function expandVerdicts(part: Part, classes: PartClasses<unknown>, classVerdicts: Vector): Verdicts {
+  const verdicts = simplifyVerdicts({ kernel: part.kernel, slotCount: classes.count }, classVerdicts);
+  return typeof verdicts === 'string' ? verdicts : classes.expand(verdicts);
+}
+
+export function compileClassTest(
+  condition: SpanCondition,
+  projection: Required<SpanProjection>,
+): (part: Part) => WaitingJob<Verdicts> {
+  const fields = new Fields(projection);
+  const classifier = createClassifier(condition, projection);
+  const [attributeKey] = projection.attributeKeys;
+  const form = attributeKey === undefined ? PlainForm.none : PlainForm.ofSpanOrEventAttribute(attributeKey);
+  const testPlainValues = compilePlainTest(condition);
+  const test: ClassFunction<TestedScope> = ({ matcher }, bytes, span) => (matcher.matches(bytes, span) ? yes : no);
+  const isCheap = !('operands' in condition || ('test' in condition && condition.test.kind === 'pattern'));
+  const testClass = isCheap ? test : rememberResults(test);
+  return function* (part) {
+    const scopes = yield* classifier.classify(part);
+    const { distinct } = scopes;
+    if (distinct.every(({ key }) => key === 'none')) return 'no';
+    if (distinct.every(({ key }) => key === 'all')) return 'yes';
+    const substring = attributeKey === undefined ? null : findCommonSubstring(distinct);
+    if (substring !== null && !(yield* part.mayContain(fields, substring))) return 'no';
+    const classes = yield* part.readClasses(fields, scopes);
+    const { kernel } = part;
+    const { op } = kernel;
+    const scopeVerdicts = distinct.map(({ key }) => (key === 'none' ? no : key === 'all' ? yes : maybe));
+    let verdicts = op.gather(classes.scopePositions, classes.count, kernel.putVector(scopeVerdicts), no);
+    if (testPlainValues !== null && distinct.some(({ key }) => key === 'independent')) {
+      // Both steps keep the verdicts of the classes whose scope is not independent.
+      const bound = (ifIndependent: number): Vector => {
+        const bounds = distinct.map(({ key }, position) =>
+          key === 'independent' ? ifIndependent : scopeVerdicts[position],
+        );
+        return op.gather(classes.scopePositions, classes.count, kernel.putVector(bounds as number[]), no);
+      };
+      verdicts = yield* testPlainValues(kernel, classes, form.put(kernel));
+      if (distinct.length > 1) {
+        op.combine(verdicts, bound(no), classes.count, maximum);
+        op.combine(verdicts, bound(yes), classes.count, minimum);
+      }
+    }
+    yield* classes.resolve(verdicts, testClass, maybe);
+    return expandVerdicts(part, classes, verdicts);
+  };
+}
+
+/** A scope is *independent* if it has no effect on the result, because it has none of the attributes. */
+function createClassifier(condition: SpanCondition, { attributeKeys }: Required<SpanProjection>) {
+  const getMatcher = compileScopeMatchers(condition);
+  const readsWholeScope = hasPredicate(condition);
+  const getPresence = compileScopeMatchers({
+    kind: 'or',
+    operands: attributeKeys.map((key) => ({ kind: 'attribute', key, test: { kind: 'exists' } })),
+  });
+  return new ScopeClassifier((scope): TestedScope => {
+    const matcher = getMatcher(scope);
+    if (matcher.verdict !== 'some') return { key: matcher.verdict, matcher };
+    const isDependent = readsWholeScope || ('operands' in condition && getPresence(scope).verdict === 'all');
+    return { key: isDependent ? null : 'independent', matcher };
+  });
+}
+
+/** Returns bytes that every matching span of these scopes contains, or null. */
+function findCommonSubstring(scopes: readonly TestedScope[]): Buffer | null {
+  const [first, ...others] = scopes.filter(({ key }) => key !== 'none').map(({ matcher }) => matcher.requiredSubstring);
+  return others.every((substring) => substring === first) ? (first ?? null) : null;
+}
+
+/** Returns null unless all leaves test the values of an attribute. */
+function compilePlainTest(condition: SpanCondition): PlainTest | null {
+  if (condition.kind === 'attribute' && condition.entry === undefined) {
+    const putTest = compileValueTest(condition);
+    return function* (kernel, { address, count }, form) {
+      const verdicts = kernel.op.createVector(unresolved, count);
+      kernel.op.testValues(address, verdicts, form, putTest(kernel));
+      yield;
+      // `unresolved` is the smallest element, and `maybe` is larger than `no`.
+      return kernel.op.combine(verdicts, kernel.op.choose(verdicts, count, unresolved, maybe, no), count, maximum);
+    };
+  }
+  if (condition.kind === 'not') {
+    const test = compilePlainTest(condition.operands);
+    if (test === null) return null;
+    return function* (kernel, classes, form) {
+      return kernel.op.negate(yield* test(kernel, classes, form), classes.count);
+    };
+  }
+  if (condition.kind !== 'and' && condition.kind !== 'or') return null;
+  const tests = flattenOperands(condition.operands, condition.kind).map(compilePlainTest);
+  if (!tests.every((test) => test !== null)) return null;
+  const isAnd = condition.kind === 'and';
+  return function* (kernel, classes, form) {
+    const verdicts = kernel.op.createVector(isAnd ? yes : no, classes.count);
+    const mark = kernel.op.markScratch();
+    for (const test of tests) {
+      kernel.op.combine(verdicts, yield* test(kernel, classes, form), classes.count, isAnd ? minimum : maximum);
+      kernel.op.releaseScratch(mark);
+    }
+    return verdicts;
+  };
+}

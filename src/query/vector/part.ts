@@ -1,0 +1,86 @@
+/**
+ * The engine's only source of columns. A *part* is one part of a run index (run-part.ts), or a whole pack
+ * (pack-part.ts). Its spans are in *slots*. Every read decodes into the scratch memory of the task's kernel.
+ *
+ * A *class* is a distinct combination of a scope and a *partial span*, which has only some fields. A query evaluates
+ * each class once, instead of each span.
+ */
+import type { WaitingJob } from '../../platform/waiting-job.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
+import {
+  type ClassColumn,
+  defineClassColumn,
+  mergeProjections,
+  type SpanProjection,
+} from '../../store/segments/class-column.ts';
+import { listStoredKeys, runColumns, toAttributeColumn, toTagColumn } from '../../store/segments/run-columns.ts';
+import type { ColumnSpec } from '../../store/segments/segment.ts';
+import type { Kernel } from './kernel.ts';
+import type { Address, Doubles, Vector } from './operators.ts';
+import type { PartClasses } from './part-classes.ts';
+import type { PartScopes } from './scope-classifier.ts';
+import type { PartSteps, StepBounds } from './step-bounds.ts';
+import { bitwiseOr } from './vector-constants.ts';
+
+/** A run index lacks a column, so the scan must read the packs. */
+export class ColumnUnavailableError extends Error {}
+
+/** The jobs throw `ColumnUnavailableError` or `CorruptionError`, or trap, if the data cannot be read. */
+export interface Part {
+  readonly kernel: Kernel;
+  /** At least 1. */
+  readonly slotCount: number;
+  /** Interned. */
+  readonly scopes: readonly BlockScope[];
+  readClasses<Scope>(fields: Fields, scopes: PartScopes<Scope>): WaitingJob<PartClasses<Scope>>;
+  /** Returns false if no span has these bytes in the attributes of `fields`. */
+  mayContain(fields: Fields, substring: Buffer): WaitingJob<boolean>;
+  readSteps(bounds: StepBounds): WaitingJob<PartSteps>;
+  /** One u64 per slot: a tick in a run index, and otherwise a time in ns. */
+  readStarts(): WaitingJob<{ readonly starts: Address; readonly areTicks: boolean }>;
+  readDurations(): WaitingJob<Doubles>;
+  /** Per slot: the position of its entry in the run or pack. */
+  readEntries(): WaitingJob<Vector>;
+  /** Per entry: its timestamp. */
+  readEntryTimes(): WaitingJob<Doubles>;
+  readTraces(): WaitingJob<PartTraces>;
+}
+
+export interface PartTraces {
+  readonly count: number;
+  /** Per trace: the address of its ID. */
+  readonly ids: Vector;
+  /** Per slot: its trace. */
+  readonly slotTraces: Vector;
+}
+
+/** Reads the traces, with `rejected` for the slots outside the mask, and for the traces that have no other slot. */
+export function* readSelectedTraces(part: Part, mask: Vector): WaitingJob<PartTraces> {
+  const { count, ids, slotTraces } = yield* part.readTraces();
+  const { op } = part.kernel;
+  op.combine(slotTraces, mask, part.slotCount, bitwiseOr);
+  op.combine(ids, op.findUsedCodes(slotTraces, part.slotCount, count), count, bitwiseOr);
+  return { count, ids, slotTraces };
+}
+
+/** Some fields of a span, and the columns that hold them. */
+export class Fields {
+  readonly attributeKeys: readonly string[];
+  readonly packColumn: ColumnSpec<ClassColumn>;
+  readonly runColumns: readonly string[];
+  /** The columns of the maps that may have the attributes as entries. Most do not exist. */
+  readonly mapColumns: readonly string[];
+
+  constructor(projection: SpanProjection) {
+    const { fieldTags, attributeKeys, readsRoot } = mergeProjections([projection]);
+    const { keys, mapKeys } = listStoredKeys(attributeKeys);
+    this.attributeKeys = attributeKeys;
+    this.packColumn = defineClassColumn(projection);
+    this.runColumns = [
+      ...fieldTags.map(toTagColumn),
+      ...keys.map(toAttributeColumn),
+      ...(readsRoot ? [runColumns.root] : []),
+    ];
+    this.mapColumns = mapKeys.map(toAttributeColumn);
+  }
+}

@@ -1,0 +1,139 @@
+/** Presents one part of a run index (see store/runs/run-format.ts). */
+import type { WaitingJob } from '../../platform/waiting-job.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
+import type { PartLayout } from '../../store/runs/run-format.ts';
+import { runColumns } from '../../store/segments/run-columns.ts';
+import { CorruptionError } from '../../store/storage-errors.ts';
+import type { Kernel } from './kernel.ts';
+import { type Address, type Classes, type Doubles, none, type Vector } from './operators.ts';
+import { PartClasses } from './part-classes.ts';
+import type { Fields, Part, PartTraces } from './part.ts';
+import type { RunReader, Section } from './run-batch.ts';
+import type { PartScopes } from './scope-classifier.ts';
+import type { PartSteps, StepBounds } from './step-bounds.ts';
+
+export class RunPart implements Part {
+  readonly kernel: Kernel;
+  readonly slotCount: number;
+  readonly scopes: readonly BlockScope[];
+  readonly #run: RunReader;
+  readonly #number: number;
+  readonly #layout: PartLayout;
+
+  constructor(kernel: Kernel, run: RunReader, number: number, scopes: readonly BlockScope[]) {
+    this.kernel = kernel;
+    this.scopes = scopes;
+    this.#run = run;
+    this.#number = number;
+    this.#layout = run.directory.layout.parts[number] as PartLayout;
+    this.slotCount = this.#layout.slotCount;
+  }
+
+  get #entryCount(): number {
+    return this.#run.run.last - this.#run.run.first + 1;
+  }
+
+  *#requireSection(column: string, part = this.#number): WaitingJob<Section> {
+    const section = yield* this.#run.readSection(this.kernel, column, part);
+    if (section === null) throw new CorruptionError('run index', `the column "${column}" is missing`);
+    return section;
+  }
+
+  *#readFieldSections(fields: Fields): WaitingJob<Section[]> {
+    const sections: Section[] = [];
+    for (const column of this.#run.listColumns(fields)) {
+      const section = yield* this.#run.readSection(this.kernel, column, this.#number);
+      if (section !== null) sections.push(section);
+    }
+    return sections;
+  }
+
+  *readClasses<Scope>(fields: Fields, scopes: PartScopes<Scope>): WaitingJob<PartClasses<Scope>> {
+    const sections = yield* this.#readFieldSections(fields);
+    const { kernel, slotCount } = this;
+    const { op } = kernel;
+    const opened = sections.map(({ start, end }) => op.openClasses(start, end));
+    const isUniform = scopes.distinct.length === 1;
+    let classes: Classes;
+    if (isUniform && opened.length === 1) classes = opened[0] as Classes;
+    else if (opened.length === 0) {
+      const count = scopes.distinct.length;
+      const codes = isUniform ? none : yield* this.#readSlotScopes(scopes);
+      const positions = kernel.putVector(scopes.distinct.map((_, position) => position));
+      classes = op.createClasses(count, op.markScratch(), op.createVector(0, count + 1), positions, codes);
+    } else {
+      const slotScopes = isUniform ? op.createVector(0, slotCount) : yield* this.#readSlotScopes(scopes);
+      classes = op.combineClasses(slotScopes, slotCount, kernel.putVector(opened), opened.length);
+    }
+    return new PartClasses(this, classes, scopes.distinct);
+  }
+
+  *#readSlotScopes({ positions }: PartScopes<unknown>): WaitingJob<Vector> {
+    const { start, end } = yield* this.#requireSection(runColumns.slotScopes);
+    const classes = new PartClasses(this, this.kernel.op.openClasses(start, end), []);
+    if (classes.count !== positions.length) throw new CorruptionError('run index', 'a part has other scopes');
+    return classes.expand(this.kernel.putVector(positions));
+  }
+
+  *mayContain(fields: Fields, substring: Buffer): WaitingJob<boolean> {
+    const sections = yield* this.#readFieldSections(fields);
+    const needle = this.kernel.put(substring);
+    return sections.some(({ start, end }) => this.kernel.op.contains(start, end, needle, substring.length) !== 0);
+  }
+
+  /** Whether no span starts in the time range. */
+  isOutside(bounds: StepBounds): boolean {
+    const { min, max } = this.#layout.starts;
+    return bounds.ofTicks.rejects(BigInt(min), BigInt(max));
+  }
+
+  readSteps(bounds: StepBounds): WaitingJob<PartSteps> {
+    const { min, max } = this.#layout.starts;
+    return bounds.ofTicks.assign(this, BigInt(min), BigInt(max), () => this.#readTicks());
+  }
+
+  *#readTicks(): WaitingJob<Address> {
+    const { start, end } = yield* this.#requireSection(runColumns.starts);
+    return this.kernel.op.decodeLongDeltas(start, end, this.slotCount);
+  }
+
+  *readStarts(): ReturnType<Part['readStarts']> {
+    return { starts: yield* this.#readTicks(), areTicks: true };
+  }
+
+  *readDurations(): WaitingJob<Doubles> {
+    const sizes = yield* this.#requireSection(runColumns.durationSizes);
+    const bits = yield* this.#requireSection(runColumns.durationBits);
+    if (sizes.end - sizes.start !== this.slotCount) throw new CorruptionError('run index', 'durations are missing');
+    return this.kernel.op.decodeDurations(sizes.start, this.slotCount, bits.start, bits.end);
+  }
+
+  *readEntries(): WaitingJob<Vector> {
+    const { start, end } = yield* this.#requireSection(runColumns.entries);
+    return this.kernel.op.decodeDeltas(start, end, this.slotCount, this.#entryCount);
+  }
+
+  *readEntryTimes(): WaitingJob<Doubles> {
+    const { start, end } = yield* this.#requireSection(runColumns.entryTimes, 0);
+    return this.kernel.op.toDoubles(this.kernel.op.decodeLongDeltas(start, end, this.#entryCount), this.#entryCount);
+  }
+
+  *readTraces(): WaitingJob<PartTraces> {
+    const { kernel } = this;
+    const { op } = kernel;
+    const partCount = this.#number + 1;
+    const references = yield* this.#requireSection(runColumns.traceReferences);
+    const owners = op.decodeTraceOwners(references.start, references.end, partCount);
+    const count = kernel.getWord(owners);
+    const usedOwners = op.findUsedCodes((owners + 4) as Vector, count, partCount);
+    const sources = op.createVector(0, 2 * partCount);
+    for (const owner of kernel.copyList(op.listEqual(usedOwners, partCount, 0))) {
+      const { start, end } = yield* this.#requireSection(runColumns.traceIds, owner);
+      kernel.setWord(sources, 2 * owner, start);
+      kernel.setWord(sources, 2 * owner + 1, end);
+    }
+    const ids = op.locateTraceIds(owners, references.end, sources);
+    const { start, end } = yield* this.#requireSection(runColumns.slotTraces);
+    return { count, ids, slotTraces: op.decodeDeltas(start, end, this.slotCount, count) };
+  }
+}

@@ -1,0 +1,92 @@
+/** Translates the test of an attribute into a `ValueTest` of wasm/classes.ts. filter/value-predicates.ts defines its meaning. */
+import { getConditionHandler } from '../filter/condition-kinds.ts';
+import { describePattern } from '../filter/string-predicates.ts';
+import { applyComparison, isNumericPrefix, parseCanonicalInteger, parseDecimal } from '../filter/value-predicates.ts';
+import type { LeafCondition, ValueTest } from '../language/query.ts';
+import type { Kernel } from './kernel.ts';
+import type { Address } from './operators.ts';
+import {
+  no,
+  numberByHost,
+  numberCompared,
+  numberNever,
+  textAlways,
+  textByHost,
+  textCompared,
+  textContains,
+  textEquals,
+  textPrefix,
+  yes,
+} from './vector-constants.ts';
+
+interface PlainValueTest {
+  readonly text: number;
+  readonly needle?: Uint8Array | null;
+  readonly integer?: number;
+  readonly double?: number;
+  readonly limit?: number;
+  /** For a number that is less than the limit, equal to it, greater, or NaN. */
+  readonly verdicts?: readonly number[];
+}
+
+/** The position of `limit` among the doubles of the structure. Six words precede it. */
+const limitPosition = 3;
+
+/** Returns a function that writes the test to scratch memory. */
+export function compileValueTest(
+  condition: LeafCondition & { readonly kind: 'attribute' },
+): (kernel: Kernel) => Address {
+  const test = describeTest(condition.test);
+  const { text, integer = numberNever, double = numberNever, limit = 0, verdicts = [no, no, no, no] } = test;
+  const needle = test.needle ?? new Uint8Array(0);
+  const isNeedleRequired = getConditionHandler(condition).requiredSubstring?.equals(needle) === true;
+  return (kernel) => {
+    const words = [
+      text,
+      integer,
+      double,
+      kernel.put(needle),
+      needle.length,
+      Number(isNeedleRequired),
+      0,
+      0,
+      ...verdicts,
+    ];
+    const address = kernel.putVector(words);
+    kernel.setDouble(address, limitPosition, limit);
+    return address;
+  };
+}
+
+function describeTest(test: ValueTest): PlainValueTest {
+  switch (test.kind) {
+    case 'exists':
+      return { text: textAlways, integer: numberCompared, double: numberCompared, verdicts: [yes, yes, yes, yes] };
+    case 'equals':
+      return {
+        text: textEquals,
+        needle: Buffer.from(test.text),
+        integer: test.isString || parseCanonicalInteger(test.text) === null ? numberNever : numberCompared,
+        double: test.isString ? numberNever : numberCompared,
+        limit: parseDecimal(test.text),
+        verdicts: [no, yes, no, no],
+      };
+    case 'prefix':
+      return {
+        text: textPrefix,
+        needle: Buffer.from(test.text),
+        integer: isNumericPrefix(test) ? numberByHost : numberNever,
+      };
+    case 'pattern': {
+      const { requiredSubstring, isLiteral } = describePattern(test.pattern);
+      return { text: isLiteral ? textContains : textByHost, needle: requiredSubstring };
+    }
+    case 'compare': {
+      if (typeof test.value === 'bigint') return { text: textByHost, integer: numberByHost, double: numberByHost };
+      const verdicts = [-1, 0, 1, Number.NaN].map((sign) => (applyComparison(sign, test.operator, 0) ? yes : no));
+      return { text: textCompared, integer: numberCompared, double: numberCompared, limit: test.value, verdicts };
+    }
+    default:
+      return test satisfies never;
+  }
+}
