@@ -47,6 +47,8 @@ export interface LocalSourceOptions {
 }
 
 const defaultBytesPerLookup = 32 * KiB;
+/** How many times faster the trace IDs of a run index are scanned than those of its packs. */
+const runSpeedup = 16;
 const lookupConcurrency = 16;
 
 const sumBytes = (windows: readonly ScanWindow[]): number => sumCounts(windows.map(({ bytes }) => bytes));
@@ -196,18 +198,29 @@ class WindowScan {
       const nearWindows = [...this.#windows].filter(
         ({ times }) => getStartUpperBound({ ...times, far: emptyTimeRange }, near, nearContents) !== null,
       );
-      if (among.size * bytesPerLookup >= sumBytes(nearWindows) && !(yield* this.#scanWindows(nearWindows)))
+      if (
+        among.size * bytesPerLookup >= this.#estimateCostBytes(nearWindows) &&
+        !(yield* this.#scanWindows(nearWindows))
+      )
         return false;
     }
     const windows = [...this.#windows];
     const missingCount = isFound.reduce((count, flag) => count - flag, among.size);
-    if (missingCount * bytesPerLookup >= sumBytes(windows)) return yield* this.#scanWindows(windows);
+    if (missingCount * bytesPerLookup >= this.#estimateCostBytes(windows)) return yield* this.#scanWindows(windows);
     const blocks = yield* this.#findBlocks(among, isFound);
     if (blocks === null) return false;
     const hasBlock = (log: string, first: LogIndex, last = first): boolean =>
       hasIndexInRange(blocks.get(log) ?? [], first, last);
     for (const window of windows) if (!hasBlock(window.log, window.first, window.last)) this.#windows.delete(window);
     return yield* this.#scanWindows([...this.#windows], ({ window, index }) => hasBlock(window.log, index));
+  }
+
+  /** Returns the size of the packs that take as long to scan as the windows. */
+  #estimateCostBytes(windows: readonly ScanWindow[]): number {
+    const { columns } = this.#sink;
+    const canUseRuns = this.#scan.isDecidedByColumns && columns !== undefined && columns.needsPacks !== true;
+    const hasRun = ({ packs, first, last }: ScanWindow): boolean => (packs?.runs?.list(first, last).length ?? 0) > 0;
+    return sumCounts(windows.map((window) => window.bytes / (canUseRuns && hasRun(window) ? runSpeedup : 1)));
   }
 
   get #mustStop(): boolean {

@@ -93,6 +93,8 @@ export class MeasureTable {
   overflow: TableOverflow | null = null;
   readonly #groupFilter: GroupFilter | null;
   readonly #reservation: MemoryReservation | null;
+  /** The kernels that `withKernel` has lent. */
+  readonly #lentKernels = new Set<Kernel>();
   /** Null once the table has been released. */
   #rows: GroupTable | null;
   #hasLists = false;
@@ -355,10 +357,22 @@ export class MeasureTable {
     this.#reservation?.tryResize(this.tallyBytes);
   }
 
-  /** Returns the table's memory to the budget, and erases its kernel. Nothing may be using the table. */
+  /** Runs a job with a further kernel. A canceled job never resumes, so `release` erases that kernel too. */
+  *withKernel<Result>(run: (kernel: Kernel) => Generator<void, Result, void>): Generator<void, Result, void> {
+    const kernel = Kernel.acquire();
+    this.#lentKernels.add(kernel);
+    const result = yield* run(kernel);
+    this.#lentKernels.delete(kernel);
+    kernel.release();
+    return result;
+  }
+
+  /** Returns the table's memory to the budget, and erases its kernels. Nothing may be using the table. */
   release(): void {
     this.#reservation?.release();
     this.#rows?.kernel.release();
     this.#rows = null;
+    for (const kernel of this.#lentKernels) kernel.release();
+    this.#lentKernels.clear();
   }
 }

@@ -57,12 +57,12 @@ export function* rankGroups(
   const measure = request.measures[request.sortPosition ?? 0] as SpanMeasure;
   if (plan.keys.length === 0) return ranking;
   if (table.hasOneRowPerGroup) return yield* rankRows(table, measure, ranking);
-  const totals = new MeasureTable({ ...plan, grid: toSingleStepGrid(plan.grid.time) }, { isRanking: true });
-  totals.hasValues = table.hasValues;
-  yield* totals.merge(table.toPart({ hasValues: table.hasValues && isDistinctCount(measure) }));
-  yield* rankRows(totals, measure, ranking);
-  totals.release();
-  return ranking;
+  return yield* table.withKernel(function* (kernel) {
+    const totals = new MeasureTable({ ...plan, grid: toSingleStepGrid(plan.grid.time) }, { kernel, isRanking: true });
+    totals.hasValues = table.hasValues;
+    yield* totals.merge(table.toPart({ hasValues: table.hasValues && isDistinctCount(measure) }));
+    return yield* rankRows(totals, measure, ranking);
+  });
 }
 
 function* rankRows(

@@ -3,7 +3,7 @@
  * there is one for each listed group, one for the rows in none, and one for each further combination.
  */
 import { GroupTable } from '../vector/group-table.ts';
-import { Kernel } from '../vector/kernel.ts';
+import type { Kernel } from '../vector/kernel.ts';
 import { encodeKeyValues } from '../vector/key-values.ts';
 import type { Keys, Vector } from '../vector/operators.ts';
 import { minimum, rejected, unresolved } from '../vector/vector-constants.ts';
@@ -31,14 +31,16 @@ const listRowsPerYield = 16;
 const maxInt32 = 2 ** 31 - 1;
 
 /** Throws a `TableOverflowError` if the tallies would exceed the table's memory. */
-export function* reduceTable(table: MeasureTable, groups: readonly GroupKeyValues[]): Job<ReducedTable> {
+export const reduceTable = (table: MeasureTable, groups: readonly GroupKeyValues[]): Job<ReducedTable> =>
+  table.withKernel((kernel) => sumBundles(table, groups, kernel));
+
+function* sumBundles(table: MeasureTable, groups: readonly GroupKeyValues[], kernel: Kernel): Job<ReducedTable> {
   const { rows, plan } = table;
   const { rowCount } = rows;
   const stepCount = plan.grid.count;
   const { addresses, bundleGroups } = yield* assignBundles(table, groups);
 
   // The step of a sum is its address: the number of its bundle times the number of steps, plus its own step.
-  const kernel = Kernel.acquire();
   const sums = new GroupTable(kernel, { ...rows.layout, keyCount: 0, hasSteps: true });
   const steps = kernel.putVector(addresses);
   const mask = kernel.op.combine(kernel.op.createVector(0, rowCount), steps, rowCount, minimum);
@@ -68,7 +70,6 @@ export function* reduceTable(table: MeasureTable, groups: readonly GroupKeyValue
     yield;
   }
   const sumsByRow = table.hasValues ? kernel.copyVector(targets, rowCount) : new Int32Array(0);
-  kernel.release();
   return { bundles: [...bundles.values()], countValues: (lists) => countValues(rows, sumsByRow, sumsByTally, lists) };
 }
 

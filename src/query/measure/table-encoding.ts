@@ -60,13 +60,13 @@ export function* encodeTable(table: MeasureTable, maxBytes = Infinity): Job<Enco
   const { rows } = table;
   const hasManyGroups = plan.selectedGroups === null && plan.keys.length > 0 && !isRanking;
   if (hasManyGroups && rows.layout.hasSteps && rows.rowCount > limits.aggregateTalliesMax) {
-    const totals = new MeasureTable({ ...plan, grid: toSingleStepGrid(plan.grid.time) });
-    totals.hasValues = table.hasValues;
-    totals.hasSteps = false;
-    yield* totals.merge(table.toPart());
-    const encoded = yield* encodeTable(totals, maxBytes);
-    totals.release();
-    return encoded;
+    return yield* table.withKernel(function* (kernel) {
+      const totals = new MeasureTable({ ...plan, grid: toSingleStepGrid(plan.grid.time) }, { kernel });
+      totals.hasValues = table.hasValues;
+      totals.hasSteps = false;
+      yield* totals.merge(table.toPart());
+      return yield* encodeTable(totals, maxBytes);
+    });
   }
   if (hasManyGroups && rows.rowCount > limits.aggregateRowsMax + 1) return encodeOverflow({ cause: 'tallies' });
   const chunks = yield* encodeTallies(rows);

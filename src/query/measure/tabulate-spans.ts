@@ -81,19 +81,26 @@ export async function tabulateSpans(view: SearchOptions, query: TabulationReques
       return table.hasOverflowed;
     };
     query.onScan?.(table);
-    tabulation = await scanIntoTable(markOmittedRecords(view, table), query, table, isDone).catch((error: unknown) => {
-      table.release();
-      throw error;
-    });
+    tabulation = await scanIntoTable(markOmittedRecords(view, table), query, table, isDone).catch(
+      releaseAndThrow(table),
+    );
   }
   const { table } = tabulation;
   table.settle();
   // A gateway finds such copies in the traces that it reads, and a ranking is followed by another pass.
   const checksCopies = view.remote === undefined && plan.groupPartition === null && table.spanCount > 0;
-  if (checksCopies && (await mayMatchDifferingCopies(view, getPrimarySpanCondition(query.traces), query.time)))
+  const condition = getPrimarySpanCondition(query.traces);
+  if (checksCopies && (await mayMatchDifferingCopies(view, condition, query.time).catch(releaseAndThrow(table))))
     table.caveats.add(caveats.differingCopies);
   return tabulation;
 }
+
+const releaseAndThrow =
+  (table: MeasureTable) =>
+  (error: unknown): never => {
+    table.release();
+    throw error;
+  };
 
 /** Names only one trace, so that the caveats stay small. */
 function markOmittedRecords(view: ReadView, table: MeasureTable): ReadView {

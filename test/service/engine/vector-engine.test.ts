@@ -1,6 +1,7 @@
 /** What the vector engine must not do: scan twice, create an object per group, assemble spans, or survive its traps. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { parseMeasure } from '../../../src/common/measures.ts';
+import { minuteMs } from '../../../src/common/units.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { GroupTable } from '../../../src/query/vector/group-table.ts';
 import { Kernel } from '../../../src/query/vector/kernel.ts';
@@ -29,8 +30,14 @@ async function launch(exports: readonly NaiveSpan[][], records: readonly (readon
   await cluster.runFor(30_000);
   await cluster.runUntilDone(() => node.runningStore.cluster.runIndexTotals.pendingPackCount === 0);
   onTestFinished(() => void vi.restoreAllMocks());
-  const measure = async (query: string, measures: string[], by: string[] = []) => {
-    const request = { traces: parseQuery(query).traces, time: lastHour, measures: measures.map(parseMeasure), by };
+  const measure = async (query: string, measures: string[], by: string[] = [], stepMs: number | null = null) => {
+    const request = {
+      traces: parseQuery(query).traces,
+      time: lastHour,
+      measures: measures.map(parseMeasure),
+      by,
+      stepMs,
+    };
     const response = node.runningStore.runLong({ timeoutMs: 600_000 }, (reads) =>
       measureSpans(reads, 'stale', request),
     );
@@ -119,20 +126,21 @@ test('a second trap fails the query with a clear error, and the next query works
   expect(node.failure).toBeNull();
 });
 
-test.each(['succeeds', 'fails'] as const)('no kernel keeps a value after a query %s', async (outcome) => {
+test.each([
+  { outcome: 'succeeds', failingMethod: null },
+  { outcome: 'fails in its scan', failingMethod: 'addAccumulators' },
+  { outcome: 'fails in its ranking', failingMethod: 'readKeyValues' },
+] as const)('no kernel keeps a value after a query $outcome', async ({ failingMethod }) => {
   const { measure } = await launch(createPayments(400, 10, (n) => `secret-${n}`));
   const acquire = vi.spyOn(Kernel, 'acquire');
-  if (outcome === 'fails')
-    vi.spyOn(GroupTable.prototype, 'addAccumulators').mockImplementation(() => {
+  if (failingMethod !== null)
+    vi.spyOn(GroupTable.prototype, failingMethod).mockImplementation(() => {
       throw new Error('planted');
     });
-  const result = measure('service:shop', ['sum(cents)', 'distinct(customer)'], ['customer']);
-  expect(
-    await result.then(
-      () => 'succeeds',
-      () => 'fails',
-    ),
-  ).toBe(outcome);
+  const [{ status }] = await Promise.allSettled([
+    measure('service:shop', ['sum(cents)', 'distinct(customer)'], ['customer'], minuteMs),
+  ]);
+  expect(status).toBe(failingMethod === null ? 'fulfilled' : 'rejected');
   const kernels = new Set(acquire.mock.results.map(({ value }) => value as Kernel));
   expect(kernels.size).toBeGreaterThan(1);
   await vi.waitFor(() => expect([...kernels].filter(({ bytes }) => bytes.includes('secret-')).length).toBe(0));
