@@ -106,7 +106,7 @@ export async function loadRecordOverlay(
   const { traceIds, recordedValues, blocks } = records;
   const remember = (): void => {
     const joinerBytes = typeof records.all === 'string' ? 0 : records.all.bytes;
-    const traceBytes = (traceIds?.ids.buffer.byteLength ?? 0) + (recordedValues?.bytes.length ?? 0);
+    const traceBytes = (traceIds?.ids.buffer.byteLength ?? 0) + (recordedValues?.bytes.buffer.byteLength ?? 0);
     if (key !== null) cache.set(key, records, key.length + joinerBytes + traceBytes);
   };
   remember();

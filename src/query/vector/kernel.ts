@@ -41,6 +41,9 @@ export class Kernel {
   /** The copies that `share` and `shareKeys` have made. */
   readonly #copies = new Map<object, Address>();
 
+  /** The sums of the arguments of `isWorthSharing`. */
+  readonly #lostBytes = new Map<object, number>();
+
   private constructor() {
     this.op.setHashSeed(hashSeed);
   }
@@ -71,6 +74,7 @@ export class Kernel {
     const usedBytes = this.op.getHeapBytes();
     this.#isIdle = true;
     this.#copies.clear();
+    this.#lostBytes.clear();
     this.op.resetMemory();
     if (isReusable && usedBytes <= maxIdleBytes && Kernel.#idle.length < maxIdleKernels) Kernel.#idle.push(this);
   }
@@ -121,6 +125,13 @@ export class Kernel {
       this.#copies.set(array, address);
     }
     return address;
+  }
+
+  /** Returns true once working without a copy has cost as much as copying the array. `costBytes` is the next such cost. */
+  isWorthSharing(array: ArrayBufferView, costBytes: number): boolean {
+    const lostBytes = (this.#lostBytes.get(array) ?? 0) + costBytes;
+    this.#lostBytes.set(array, lostBytes);
+    return lostBytes >= array.byteLength;
   }
 
   /** Like `share`, for a set of doubles. */

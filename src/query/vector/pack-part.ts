@@ -140,6 +140,7 @@ export class PackPart implements Part {
       count,
       ids: this.kernel.op.listIdAddresses(this.kernel.put(ids), count),
       slotTraces: this.putCodes(traces),
+      areOfPack: true,
     };
   }
 }

@@ -52,15 +52,18 @@ export interface PartTraces {
   readonly ids: Vector;
   /** Per slot: its trace. */
   readonly slotTraces: Vector;
+  /** Whether they are from a pack. A task on packs often has only a few. */
+  readonly areOfPack?: boolean;
 }
 
 /** Reads the traces, with `rejected` for the slots outside the mask, and for the traces that have no other slot. */
 export function* readSelectedTraces(part: Part, mask: Vector): WaitingJob<PartTraces> {
-  const { count, ids, slotTraces } = yield* part.readTraces();
+  const traces = yield* part.readTraces();
+  const { count, ids, slotTraces } = traces;
   const { op } = part.kernel;
   op.combine(slotTraces, mask, part.slotCount, bitwiseOr);
   op.combine(ids, op.findUsedCodes(slotTraces, part.slotCount, count), count, bitwiseOr);
-  return { count, ids, slotTraces };
+  return traces;
 }
 
 /** Some fields of a span, and the columns that hold them. */

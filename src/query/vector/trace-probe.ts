@@ -1,7 +1,7 @@
 /** Selects spans by their traces: the probe side of joins, of log records and of tombstones. */
 import { type WaitingJob, waitFor } from '../../platform/waiting-job.ts';
 import type { RunHost, TraceDiversion, TraceFilter } from '../tasks/scan-protocol.ts';
-import type { SharedTraceIds } from '../tasks/trace-id-set.ts';
+import { findTraceRow, type SharedTraceIds } from '../tasks/trace-id-set.ts';
 import type { Kernel } from './kernel.ts';
 import type { Vector } from './operators.ts';
 import { PlainForm } from './part-classes.ts';
@@ -10,9 +10,18 @@ import { ignoreScopes } from './scope-classifier.ts';
 import { no, rejected, yes } from './vector-constants.ts';
 import { combineVerdicts, simplifyVerdicts, toMask, type Verdicts } from './verdicts.ts';
 
-/** Returns the row of each trace in a set, or `rejected`. */
-export function probeTraces(kernel: Kernel, traces: PartTraces, { ids, slots, seed }: SharedTraceIds): Vector {
-  return kernel.op.probeTraces(traces.ids, traces.count, kernel.share(ids), kernel.share(slots), slots.length, seed);
+/** A probe of a set in shared memory takes as long as copying and erasing this many bytes of its IDs. */
+const bytesPerHostProbe = 256;
+
+/** Returns the row of each trace in a set, or `rejected`. A large set is not copied into the kernel for a few packs. */
+export function probeTraces(kernel: Kernel, { ids, count, areOfPack }: PartTraces, set: SharedTraceIds): Vector {
+  const { op } = kernel;
+  const costBytes = areOfPack === true ? bytesPerHostProbe * (count - op.countEqual(ids, count, rejected)) : Infinity;
+  if (kernel.isWorthSharing(set.ids, costBytes))
+    return op.probeTraces(ids, count, kernel.share(set.ids), kernel.share(set.slots), set.slots.length, set.seed);
+  return kernel.putVector(
+    kernel.copyVector(ids, count).map((id) => (id === rejected ? id : findTraceRow(set, kernel.bytes, id))),
+  );
 }
 
 /** Gives each slot the verdict of its trace. A slot that is rejected gets `no`. */

@@ -1,9 +1,10 @@
 /** The operators on traces agree with a Map, and with the fingerprints and partitions of JavaScript. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { isInPartition } from '../../../src/query/keys/key-partition.ts';
 import { TraceIdSet } from '../../../src/query/tasks/trace-id-set.ts';
 import { none } from '../../../src/query/vector/operators.ts';
 import { PlainForm } from '../../../src/query/vector/part-classes.ts';
+import { Kernel } from '../../../src/query/vector/kernel.ts';
 import { probeTraces } from '../../../src/query/vector/trace-probe.ts';
 import { conflictingTraceValues, no, noTraceValue, rejected, yes } from '../../../src/query/vector/vector-constants.ts';
 import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
@@ -130,4 +131,24 @@ test('findDifferingValues and numberTraceValues read the recorded value of each 
   expect(numbers.map((n) => (n === rejected ? undefined : kernel.getKey(keys, n).toString('hex')))).toEqual(
     rows.map((row) => values[row]?.toString('hex')),
   );
+});
+
+test('the traces of a pack have the same rows before and after the set is copied into the kernel', () => {
+  const kernel = Kernel.acquire();
+  const set = new TraceIdSet(1_000);
+  const allIds = random.bytes(16 * 1_010);
+  for (let trace = 0; trace < 1_000; trace += 1) set.add(allIds, 16 * trace);
+  const share = vi.spyOn(kernel, 'share');
+  const shareCounts = Array.from({ length: 5 }, () => {
+    const ids = kernel.op.listIdAddresses(kernel.put(allIds.subarray(16 * 990)), 20);
+    kernel.setWord(ids, 0, rejected);
+    const rows = probeTraces(kernel, { count: 20, ids, slotTraces: ids, areOfPack: true }, set);
+    expect(readVector(kernel, rows, 20)).toEqual(
+      Array.from({ length: 20 }, (_, n) => (n > 0 && n < 10 ? 990 + n : rejected)),
+    );
+    return share.mock.calls.length;
+  });
+  expect([shareCounts[0], shareCounts.at(-1) !== 0]).toEqual([0, true]);
+  share.mockRestore();
+  kernel.release();
 });
