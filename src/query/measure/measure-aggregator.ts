@@ -33,12 +33,12 @@ export const canMeasureRollups = (
 interface RowGroup extends Group {
   readonly values: readonly SpanGroupValues[];
   readonly isError: boolean;
+  /** The rows of the step that was added last. Most rollups of a group are in the same step as the previous one. */
+  last: { readonly step: number; readonly rows: readonly number[] } | null;
 }
 
-function toRowGroup(values: readonly SpanGroupValues[], status: number): RowGroup {
-  const isError = status === statusCode.error;
-  return { key: JSON.stringify([values, isError]), values, isError };
-}
+/** Bounds memory that the table's reservation does not cover. */
+const maxRememberedGroups = 10_000;
 
 export class MeasureAggregator implements Aggregator<{ readonly table: MeasureTable }, RowGroup> {
   readonly projection;
@@ -46,6 +46,7 @@ export class MeasureAggregator implements Aggregator<{ readonly table: MeasureTa
   readonly measure = 'durations';
   readonly #table: MeasureTable;
   readonly #readers: readonly KeyReader[];
+  readonly #groups = new Map<string, RowGroup>();
 
   constructor(table: MeasureTable) {
     this.#table = table;
@@ -64,7 +65,7 @@ export class MeasureAggregator implements Aggregator<{ readonly table: MeasureTa
   classify(spans: SpanClass): RowGroup | typeof needsSpans {
     if (spans.kind === 'span') {
       const { scope, bytes, fields } = spans;
-      return toRowGroup(
+      return this.#toRowGroup(
         this.#readers.map((reader) => reader.read(scope, bytes, fields)),
         fields.statusCode,
       );
@@ -77,12 +78,21 @@ export class MeasureAggregator implements Aggregator<{ readonly table: MeasureTa
       const value = getLabelValue(key.field, labels);
       values.push(value === null ? [] : [value]);
     }
-    return toRowGroup(values, labels.status);
+    return this.#toRowGroup(values, labels.status);
   }
 
-  add({ values, isError }: RowGroup, step: number, spans: SpanSummary): void {
-    const rows = this.#table.openRows(values, step);
-    this.#table.addSpans(rows, spans.count, isError);
+  #toRowGroup(values: readonly SpanGroupValues[], status: number): RowGroup {
+    const isError = status === statusCode.error;
+    const key = JSON.stringify([values, isError]);
+    const group = this.#groups.get(key) ?? { key, values, isError, last: null };
+    if (this.#groups.size < maxRememberedGroups) this.#groups.set(key, group);
+    return group;
+  }
+
+  add(group: RowGroup, step: number, spans: SpanSummary): void {
+    if (group.last?.step !== step) group.last = { step, rows: this.#table.openRows(group.values, step) };
+    const { rows } = group.last;
+    this.#table.addSpans(rows, spans.count, group.isError);
     if (this.#table.plan.numbers.length > 0) this.#table.addHistogram(rows, spans.count, spans);
   }
 
