@@ -30,6 +30,9 @@ interface Protocol {
 
 const timeout = '4m';
 
+/** The end of a range is inclusive in VictoriaTraces. */
+const formatLastNs = (toMs: number): string => new Date(toMs - 1).toISOString().replace('Z', '999999Z');
+
 const protocols: Readonly<Record<Dialect, Protocol>> = {
   quorate: {
     formatPath({ query, parameters, range }) {
@@ -58,7 +61,7 @@ const protocols: Readonly<Record<Dialect, Protocol>> = {
   victoriaTraces: {
     formatPath({ logsql, range }) {
       if (logsql === undefined) throw new Error('the question has no LogsQL');
-      const [start, end] = [new Date(range.fromMs).toISOString(), new Date(range.toMs).toISOString()];
+      const [start, end] = [new Date(range.fromMs).toISOString(), formatLastNs(range.toMs)];
       return `/select/logsql/query?${new URLSearchParams({ query: logsql, start, end, timeout }).toString()}`;
     },
     parseAnswer(body) {
