@@ -137,12 +137,19 @@ test('counts agree with search results after retention, wherever the base falls 
         after: null,
         timeBudgetMs: 1e4,
       };
-      const { traces, end } = await cluster.scheduler.complete(
-        node.runningStore.searches.readPage(request, 'linearizable'),
-      );
+      const getBase = (): number => node.runningStore.cluster.status.retention.trimmedTo;
+      const read = async () => {
+        const base = getBase();
+        const page = await cluster.scheduler.complete(node.runningStore.searches.readPage(request, 'linearizable'));
+        const spanCount = sumSpans(await fixture.readCounts(node));
+        return { ...page, spanCount, wasTrimmed: getBase() !== base };
+      };
+      const first = await read();
+      // A trim between the two reads gives them different logs.
+      const { traces, end, spanCount } = first.wasTrimmed ? await read() : first;
       expect(end.next).toBeNull();
       // Each span is in a separate trace.
-      expect([node.id, round, sumSpans(await fixture.readCounts(node))]).toEqual([node.id, round, traces.length]);
+      expect([node.id, round, spanCount]).toEqual([node.id, round, traces.length]);
     }
     bases.add(cluster.nodes[0].runningStore.cluster.status.retention.trimmedTo);
   }
