@@ -419,7 +419,12 @@ async function checkMetric(trial: Trial): Promise<void> {
   const matches = spans
     .map(({ span }) => span)
     .filter((span) => isWithin(span, time) && measure(span) !== undefined)
-    .filter((span) => filters[combine](([, passes]) => passes(span)));
+    // All tests on events must hold for the same event.
+    .filter((span) =>
+      [[], ...(span.events ?? []).map((event) => [event])].some((events) =>
+        filters[combine](([, passes]) => passes({ ...span, events })),
+      ),
+    );
   const points = result.series.toTimeSeries(null).flatMap(({ labels, samples }) => {
     const values = fields.map(([name]) => labels.find((other) => other.name === name)?.value);
     return samples.map(({ atNs, value }): [string, number] => [JSON.stringify([values, `${atNs}`]), value]);
