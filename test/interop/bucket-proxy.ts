@@ -20,9 +20,11 @@ export class BucketProxy {
       void Promise.resolve(this.intercept(`${method} ${url}`)).then((shouldForward) => {
         if (shouldForward) {
           // The Host header is kept, because the signature covers it.
-          const upstream = sendRequest(endpoint + url, { method, headers, agent: false }, (reply) =>
-            pipeline(reply, response.writeHead(reply.statusCode ?? 502, reply.headers), dropOnError),
-          );
+          const upstream = sendRequest(endpoint + url, { method, headers, agent: false }, (reply) => {
+            // `pipeline` throws if the client has been killed in the meantime.
+            if (response.destroyed) reply.destroy();
+            else pipeline(reply, response.writeHead(reply.statusCode ?? 502, reply.headers), dropOnError);
+          });
           pipeline(request, upstream.on('error', dropOnError), dropOnError);
         } else response.destroy();
       });
