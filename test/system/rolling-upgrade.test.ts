@@ -209,7 +209,8 @@ test.each<Release>(isReduced ? ['1.0.0'] : ['5dcdaf9c', '1.0.0', '1.1.0'])(
       for (const id of ids) expect(await runQueries(id), id).toMatchObject(expected);
     };
 
-    const traffic = new TrafficGenerator(cluster, 92);
+    // With the seed of the workload, it could draw the IDs of those traces.
+    const traffic = new TrafficGenerator(cluster, 93);
     traffic.start();
     for (const id of ids) {
       const node = cluster.node(id);
