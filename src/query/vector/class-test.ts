@@ -13,7 +13,7 @@ import type { Address, Vector } from './operators.ts';
 import { type ClassFunction, type PartClasses, PlainForm, rememberResults } from './part-classes.ts';
 import { Fields, type Part } from './part.ts';
 import { ScopeClassifier } from './scope-classifier.ts';
-import { compileValueTest } from './value-test.ts';
+import { compileValueTest, putSubstringTest } from './value-test.ts';
 import { maximum, maybe, minimum, no, unresolved, yes } from './vector-constants.ts';
 import { simplifyVerdicts, type Verdicts } from './verdicts.ts';
 
@@ -110,6 +110,8 @@ export function compileClassTest(
         op.combine(verdicts, bound(yes), classes.count, minimum);
       }
     }
+    if (testPlainValues === null || distinct.some(({ key }) => key === null))
+      rejectBySubstring(kernel, classes, verdicts);
     yield* classes.resolve(verdicts, testClass, maybe);
     return expandVerdicts(part, classes, verdicts);
   };
@@ -131,10 +133,27 @@ function createClassifier(condition: SpanCondition, { attributeKeys }: Required<
   });
 }
 
+/** Gives `no` to the classes that lack the substring which their scope requires. Some scopes contain it themselves. */
+function rejectBySubstring(kernel: Kernel, classes: PartClasses<TestedScope>, verdicts: Vector): void {
+  const { op } = kernel;
+  const { address, count, scopes, scopePositions } = classes;
+  const substrings = scopes.map(({ key, matcher }) => (key === 'all' ? null : matcher.requiredSubstring));
+  const needle = substrings.find((substring) => substring !== null);
+  if (needle === undefined) return;
+  const byScope = kernel.putVector(
+    substrings.map((substring) => (substring?.equals(needle) === true ? unresolved : yes)),
+  );
+  const candidates = op.gather(scopePositions, count, byScope, yes);
+  op.testValues(address, candidates, PlainForm.none.put(kernel), putSubstringTest(kernel, needle));
+  op.combine(verdicts, op.choose(candidates, count, no, no, yes), count, minimum);
+}
+
 /** Returns bytes that every matching span of these scopes contains, or null. */
 function findCommonSubstring(scopes: readonly TestedScope[]): Buffer | null {
-  const [first, ...others] = scopes.filter(({ key }) => key !== 'none').map(({ matcher }) => matcher.requiredSubstring);
-  return others.every((substring) => substring === first) ? (first ?? null) : null;
+  const [first = null, ...others] = scopes
+    .filter(({ key }) => key !== 'none')
+    .map(({ key, matcher }) => (key === 'all' ? null : matcher.requiredSubstring));
+  return first !== null && others.every((substring) => substring?.equals(first) === true) ? first : null;
 }
 
 /** Returns null unless all leaves test the values of an attribute. */

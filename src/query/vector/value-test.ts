@@ -90,3 +90,7 @@ function describeTest(test: ValueTest): PlainValueTest {
       return test satisfies never;
   }
 }
+
+/** Writes a test that, with `PlainForm.none`, gives `no` to the classes that lack a substring, and decides no others. */
+export const putSubstringTest = (kernel: Kernel, substring: Uint8Array): Address =>
+  kernel.putVector([textByHost, numberByHost, numberByHost, kernel.put(substring), substring.length, 1]);
