@@ -29,7 +29,8 @@ export class LocalNode extends LocalProcess<LocalNodeOptions> {
     const { id, data, peer, members, listenHost } = this.options;
     const toListenAddress = (address: string): string =>
       listenHost === undefined ? address : formatAddress({ host: listenHost, port: Number(address.split(':').at(-1)) });
-    const [grpc, http] = [toListenAddress(this.options.grpc), toListenAddress(this.options.http)];
+    const grpc = toListenAddress(this.options.grpc);
+    const http = toListenAddress(this.options.http);
     const memberFlags = 'join' in members ? ['--join', members.join] : ['--cluster', members.cluster];
     return ['start', '--id', id, '--data', data, ...memberFlags, '--grpc', grpc, '--http', http, '--peer', peer];
   }

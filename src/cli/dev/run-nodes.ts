@@ -147,7 +147,8 @@ export interface RunNodesOptions extends Pick<LocalClusterOptions, 'environment'
 /** Starts the nodes, runs them until Ctrl-C, stops them, and exits the process. Rejects if a node fails to start. */
 export async function runNodes(options: RunNodesOptions): Promise<never> {
   const { data, ids, members, basePort, environment = {}, listenHost } = options;
-  let [isServing, isStopping] = [false, false];
+  let isServing = false;
+  let isStopping = false;
   const cluster = await LocalCluster.prepare({
     data,
     nodes: ids,

@@ -206,7 +206,8 @@ export class CallGraphBuilder {
   /** Adds the selected spans of a segment, without assembling them. `selection` must hide the invisible ones. */
   *addSelection({ reader, blocks, verdicts }: Selection): WaitingJob<void> {
     const pack = yield* reader.openPack();
-    const [scopes, classes] = [(yield* reader.read(scopeColumn)).scopes, yield* reader.read(roleColumn)];
+    const { scopes } = yield* reader.read(scopeColumn);
+    const classes = yield* reader.read(roleColumn);
     const addRows = this.#createRowAdder(pack, { scopes, classes, verdicts });
     let rowCount = 0;
     for (const index of blocks) {

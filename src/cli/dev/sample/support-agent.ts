@@ -137,7 +137,8 @@ class Conversation {
 
   #callModel(reply: object): SampleCall {
     const message: Message = { role: 'assistant', parts: [reply] };
-    const [inputTokens, outputTokens] = [estimateTokens(this.#history), estimateTokens([message])];
+    const inputTokens = estimateTokens(this.#history);
+    const outputTokens = estimateTokens([message]);
     const call: SampleCall = {
       service,
       name: `chat ${model}`,
