@@ -208,7 +208,11 @@ function detectOutcomes(fixture: Fixture, exitStatus: string | null): readonly C
 async function runRow(row: CorruptionRow): Promise<void> {
   const data = mkdtempSync(join(directory, 'row-'));
   cpSync(join(directory, 'before'), data, { recursive: true });
-  const sources = { olderCopy: join(directory, 'earlier'), otherNode: join(directory, 'before', 'n1') };
+  const inputs = {
+    traceIds: [...stored.keys()],
+    olderCopy: join(directory, 'earlier'),
+    otherNode: join(directory, 'before', 'n1'),
+  };
   const fixture = await Fixture.prepare(data);
   onTestFinished(async () => {
     await fixture.stop();
@@ -220,7 +224,7 @@ async function runRow(row: CorruptionRow): Promise<void> {
     await fixture.victim.stop();
     fixture.lines.length = 0;
   } else await fixture.start(others);
-  row.inflict(fixture.victim.data, sources);
+  row.inflict(fixture.victim.data, inputs);
 
   const traffic = new TrafficGenerator(fixture, 1);
   traffic.start();

@@ -4,6 +4,8 @@
  */
 import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
+import { postingBucketCount } from '../../../src/store/index/postings.ts';
 import { applyDamage, type FileDamage } from '../../platform/damage/file-damage.ts';
 
 /**
@@ -25,15 +27,16 @@ export interface CorruptionRow {
   /** Substrings that must appear in the node's log or exit message. */
   readonly messages: readonly string[];
   /** Damages the node's data directory. */
-  readonly inflict: (dataDir: string, sources: ReplacementSources) => void;
+  readonly inflict: (dataDir: string, inputs: DamageInputs) => void;
   /** The other nodes have been in contact with the node before it is damaged. */
   readonly isKnownToPeers?: true;
   /** LevelDB may abort the process a few times. The test restarts it, as a supervisor would. */
   readonly mayCrash?: true;
 }
 
-/** Data directories whose files replace those of the damaged node. */
-export interface ReplacementSources {
+export interface DamageInputs {
+  /** The traces that the test looks up. */
+  readonly traceIds: readonly string[];
   /** An older copy of the same node's directory. */
   readonly olderCopy: string;
   /** Another node's directory. */
@@ -67,14 +70,18 @@ function findOffsetInFrame(bytes: Buffer): number {
   return frameOffset + magic.length + 12;
 }
 
-/** Returns an offset inside an index value. LevelDB never rereads some of the bytes between values. */
-function findOffsetInValue(bytes: Buffer): number {
-  // A key ends with its sequence number, seven bytes in little-endian order. The value follows.
-  const endOfKey = Buffer.alloc(5);
-  // Within an index window, the records that serve lookups follow the records that serve searches.
-  const end = bytes.indexOf(endOfKey, Math.floor(0.7 * bytes.length));
-  if (end < 0) throw new Error('there is no value near the end of the file');
-  return end + endOfKey.length + 2;
+/**
+ * Returns the offset of a posting of one of the traces. A lookup reads a bucket only if the window's Bloom filter has
+ * the trace, so damage to any other bucket may go unnoticed.
+ */
+function findPostingOffset(bytes: Buffer, traceIds: readonly string[]): number {
+  const key = Buffer.alloc(5);
+  for (const traceId of traceIds) {
+    key.writeUIntBE(Math.floor(computeFingerprint(Buffer.from(traceId, 'hex')) / postingBucketCount), 0, key.length);
+    const offset = bytes.indexOf(key, findMidpoint(bytes));
+    if (offset >= 0) return offset;
+  }
+  throw new Error('the second half of the file has no posting of these traces');
 }
 
 /**
@@ -119,11 +126,11 @@ function corruptSlots(dataDir: string, shouldCorrupt: (slot: number, newestSlot:
 
 function createReplacer(
   name: string,
-  selectSource: (sources: ReplacementSources) => string,
-): (dataDir: string, sources: ReplacementSources) => void {
-  return (dataDir, sources) => {
+  selectSource: (inputs: DamageInputs) => string,
+): (dataDir: string, inputs: DamageInputs) => void {
+  return (dataDir, inputs) => {
     rmSync(join(dataDir, name), { recursive: true });
-    cpSync(join(selectSource(sources), name), join(dataDir, name), { recursive: true });
+    cpSync(join(selectSource(inputs), name), join(dataDir, name), { recursive: true });
   };
 }
 
@@ -265,7 +272,10 @@ export const corruptionRows: readonly CorruptionRow[] = [
     damage: 'one bit in a table',
     outcomes: ['rebuilt'],
     messages: ['rebuilding the index from the log'],
-    inflict: createFileDamager('index', tableSuffix, { method: 'flip', findOffset: findOffsetInValue }),
+    inflict: (dataDir, { traceIds }) => {
+      const findOffset = (bytes: Buffer): number => findPostingOffset(bytes, traceIds);
+      createFileDamager('index', tableSuffix, { method: 'flip', findOffset })(dataDir);
+    },
   },
   {
     part: 'index',
