@@ -123,7 +123,8 @@ export async function sendRequest(path: string, options: RequestOptions = {}): P
   inspectHeaders(response.headers);
   if (response.ok) return response;
   const {
-    code = 'unknown',
+    // A proxy reports a node that is down with an error page, which has no code.
+    code = [502, 503, 504].includes(response.status) ? 'no-answer' : 'unknown',
     message = `the node returned HTTP ${response.status}`,
     ...details
   } = await parseErrorResponse(response);

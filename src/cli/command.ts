@@ -22,7 +22,7 @@ export interface Command extends CommandModule {
   readonly settingTables: readonly Settings[];
 }
 
-interface CommandDefinition<Table extends Settings> {
+export interface CommandDefinition<Table extends Settings, Values = ResolvedSettings<Table>> {
   /** The command's name and positional arguments, for example `remove <id>`. */
   readonly command: string;
   readonly describe: string;
@@ -35,7 +35,7 @@ interface CommandDefinition<Table extends Settings> {
   readonly examples?: Readonly<Record<string, string>>;
   readonly epilogue?: string;
   readonly subcommands?: readonly Command[];
-  readonly run: (settings: ResolvedSettings<Table>, argv: Argv) => Promise<void> | void;
+  readonly run: (settings: Values, argv: Argv) => Promise<void> | void;
 }
 
 /** Creates a yargs command whose `run` receives the resolved values of its `settings`. */

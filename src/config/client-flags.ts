@@ -1,6 +1,6 @@
 /** The flags that several command groups share, such as those for connecting to a cluster. */
 import { invalidTenantNameMessage, isTenantName } from '../common/tenants.ts';
-import { parseUrl, createBooleanSetting } from './flag-values.ts';
+import { parseUrl, createBooleanSetting, splitList } from './flag-values.ts';
 import { credentialSettings } from './node-credentials.ts';
 import { InvalidValue, defineSettings, type Settings } from './settings.ts';
 
@@ -20,13 +20,25 @@ export const tenantSettings = {
   },
 } as const satisfies Settings;
 
+function parseNodeUrls(text: string): readonly string[] | InvalidValue {
+  // A separator can also be part of a single URL's path.
+  const hasOneUrl = /^https?:\/\/[^\s,;/]+\/[^\s,;:][^:]*$/i.test(text);
+  const urls = (hasOneUrl ? [text] : splitList(text)).map(parseUrl);
+  const validUrls = urls.filter((url) => typeof url === 'string');
+  return validUrls.length > 0 && validUrls.length === urls.length
+    ? [...new Set(validUrls)]
+    : new InvalidValue(
+        'is not a valid URL. Use HTTP or HTTPS URLs, separated by commas, for example http://127.0.0.1:4318',
+      );
+}
+
 /** Settings of every command that connects to a running cluster. */
 export const connectionSettings = defineSettings({
   url: {
-    kind: 'scalar',
+    kind: 'list',
     placeholder: 'URL',
-    description: 'URL of any node in the cluster.',
-    parse: parseUrl,
+    description: 'URL of a node, or of several, separated by commas. The command uses the first that is ready.',
+    parse: parseNodeUrls,
     default: 'http://127.0.0.1:4318',
   },
   ...credentialSettings,

@@ -18,20 +18,20 @@ describe('client command settings', () => {
       environment: { QUORATE_URL: 'http://n2:4318/' },
     });
     const files = { 'token-file': null, 'ca-file': null, certificate: null, tenant: null };
-    expect(settings).toEqual({ url: 'http://n2:4318', consistency: 'stale', format: 'tree', json: false, ...files });
+    expect(settings).toEqual({ url: ['http://n2:4318'], consistency: 'stale', format: 'tree', json: false, ...files });
   });
 
   it('reject a URL that is not HTTP', () => {
     const readUrl = (url: string) => () => readCommandSettings(connectionSettings, { flags: { url }, environment: {} });
     expect(readUrl('ftp://n1')).toThrow(
-      '--url: "ftp://n1" is not a valid URL. Use an HTTP or HTTPS URL, for example http://127.0.0.1:4318.',
+      '--url: "ftp://n1" is not a valid URL. Use HTTP or HTTPS URLs, separated by commas, for example http://127.0.0.1:4318.',
     );
     expect(readUrl('n1')).toThrow('is not a valid URL');
   });
 
   it('accept HOST:PORT as a URL', () => {
     const { url } = readCommandSettings(connectionSettings, { flags: { url: 'localhost:4318' }, environment: {} });
-    expect(url).toBe('http://localhost:4318');
+    expect(url).toEqual(['http://localhost:4318']);
   });
 
   it('reject flags of other commands', () => {

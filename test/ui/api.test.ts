@@ -13,7 +13,7 @@ test.each([
 ])('derives the error message from a %s response', async (type, body, message) => {
   vi.stubGlobal('fetch', async () => new Response(body, { status: 503, headers: { 'content-type': type } }));
   await expect(sendRequest('/api/v1/cluster')).rejects.toThrow(
-    new ApiError(type.endsWith('json') ? 'busy' : 'unknown', message),
+    new ApiError(type.endsWith('json') ? 'busy' : 'no-answer', message),
   );
 });
 

@@ -7,6 +7,7 @@ import { Backoff } from '../../platform/backoff.ts';
 import type { Address } from '../../platform/pipe.ts';
 import { controlHeapHeadroom } from '../../platform/real/heap-headroom.ts';
 import { reloadCredentials } from '../client/credentials.ts';
+import { selectNextNode } from '../client/node-selection.ts';
 import { CommandError } from '../command.ts';
 import { createLogger } from '../log.ts';
 import { listLossyGaps } from '../../backup/backup-gaps.ts';
@@ -43,12 +44,17 @@ export async function backUpContinuously(
   const purgeBudgetMs = Math.max(intervalMs, purgeBudgetMsMin);
   const deletionFetcher = new DeletionFetcher();
   let [mustExist, warnedAtMs] = [false, -Infinity];
+  let { url } = options;
+  let hasNodeFailed = false;
   for (;;) {
+    // If the credentials cannot be read, the run reports that.
+    if (hasNodeFailed) url = await selectNextNode(url).catch(() => url);
     const startMs = Date.now();
     let nextRunMs = performance.now() + intervalMs;
     const progress = new BackupProgress((step) => log.info({ step }, 'backup in progress'));
     const run = new BackupRun(backup, {
       ...options,
+      url,
       purgeBudgetMs,
       mustExist,
       deletionFetcher,
@@ -83,6 +89,7 @@ export async function backUpContinuously(
       if (error instanceof BackupGapError) metrics.gap.set(1);
       else if (!(run.isCopied && run.isCurrent)) nextRunMs = performance.now() + backoff.nextDelayMs();
     }
+    hasNodeFailed = !(run.isCopied && run.isCurrent);
     mustExist ||= run.hasFiles;
     if (run.isCopied && run.isCurrent) metrics.lastCopy.set(startMs / 1000);
     if (run.pendingDeletions !== null) metrics.pendingDeletions.set(run.pendingDeletions);

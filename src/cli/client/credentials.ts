@@ -8,15 +8,15 @@ import { tenantSettings } from '../../config/client-flags.ts';
 import { readCommandSettings } from '../../config/command-flags.ts';
 import { type NodeCredentials, readNodeCredentials } from '../../config/node-credentials.ts';
 import { extractFlags } from '../command.ts';
-import { findSession } from './sessions.ts';
+import { findSession, type Session } from './sessions.ts';
 import { readTextFile } from '../files.ts';
 
 let readCredentials = (): NodeCredentials => ({ token: null, ca: null, certificate: null });
 let readTenants = (): readonly string[] | null => null;
 let cachedCredentials: Promise<NodeCredentials> | null = null;
 let strictHeaders: Readonly<Record<string, string>> = {};
-/** The URL of the first request, which is the one that the user specified. */
-let initialUrl: string | null = null;
+/** The URLs that the user specified. */
+let nodeUrls: readonly string[] = [];
 const sessionWithheldUrls = new Set<string>();
 
 /** Records the flags. The files are read lazily, because commands that contact no node do not need them. */
@@ -25,6 +25,12 @@ export function registerCredentialFlags(argv: Readonly<Record<string, unknown>>)
   readCredentials = () => readNodeCredentials({ flags, environment, readFile: readTextFile });
   readTenants = () => readCommandSettings(tenantSettings, { flags: { tenant: flags['tenant'] }, environment }).tenant;
 }
+
+export function registerNodeUrls(urls: readonly string[]): void {
+  nodeUrls = urls;
+}
+
+export const getNodeUrls = (): readonly string[] => nodeUrls;
 
 /** Makes the next request read the files again, so that a long-running command uses renewed credentials. */
 export function reloadCredentials(): void {
@@ -40,21 +46,27 @@ export async function getBucketTlsOptions(): Promise<SecureContextOptions | null
   return ca === null ? null : { ca: getCACertificates().concat(ca), ...certificate };
 }
 
+/** Returns the TLS options for a connection to a node that does not use `fetch`. Throws ConfigError. */
+export async function getTlsOptions(): Promise<SecureContextOptions> {
+  const { ca, certificate } = await (cachedCredentials ??= configureTls(readCredentials()));
+  return { ...(ca !== null && { ca }), ...certificate };
+}
+
 /** Returns the tenants that `--tenant` selects, or null if it is not set. Throws ConfigError. */
 export const getSelectedTenants = (): readonly string[] | null => readTenants();
 
 /**
  * Returns the headers that authenticate a request to `url` and select its tenants. A token is sent to every node. The
- * user's session is sent to nodes other than the initial one only over TLS or loopback. Throws ConfigError.
+ * user's session is sent to nodes other than the one that issued it only over TLS or loopback. Throws ConfigError.
  */
 export async function getAuthHeaders(url: string): Promise<Readonly<Record<string, string>>> {
-  initialUrl ??= url;
   const { token } = await (cachedCredentials ??= configureTls(readCredentials()));
   const tenants = getSelectedTenants();
   const tenantHeaders = tenants === null ? {} : { [tenantHeader]: formatTenantHeader(tenants), ...strictHeaders };
-  const bearerToken = token ?? (findSession(url) ?? (isSecureTransport(url) ? findSession(initialUrl) : null))?.session;
+  const findClusterSession = (): Session | null => nodeUrls.map(findSession).find((found) => found !== null) ?? null;
+  const bearerToken = token ?? (findSession(url) ?? (isSecureTransport(url) ? findClusterSession() : null))?.session;
   if (bearerToken !== undefined) return { ...tenantHeaders, authorization: `Bearer ${bearerToken}` };
-  if (findSession(initialUrl) !== null) sessionWithheldUrls.add(url);
+  if (findClusterSession() !== null) sessionWithheldUrls.add(url);
   return tenantHeaders;
 }
 

@@ -27,13 +27,15 @@ export class ApiRequestError extends CommandError {
   }
 }
 
-/** A node could not be reached, or its response ended prematurely. */
+type ConnectionFailure = 'connect' | 'timeout' | 'disconnect';
+
+/** A node could not be reached, directly or by a proxy, or its response ended prematurely. */
 export class ConnectionError extends CommandError {
-  /** Whether the node had accepted the connection. */
-  readonly wasConnected: boolean;
-  constructor(message: string, wasConnected: boolean) {
+  /** `connect` means that the request was never sent. After the others, the node may have processed it. */
+  readonly failure: ConnectionFailure;
+  constructor(message: string, failure: ConnectionFailure) {
     super(message);
-    this.wasConnected = wasConnected;
+    this.failure = failure;
   }
 }
 
@@ -44,6 +46,8 @@ export const hasErrorCode = (error: unknown, ...codes: readonly string[]): boole
 interface ErrorBody {
   readonly code?: unknown;
   readonly message?: string;
+  /** The reason why the node is not ready. Only `/readyz` reports it. */
+  readonly waiting?: unknown;
   /** The location of a syntax error in a query. */
   readonly position?: unknown;
   readonly length?: unknown;
@@ -82,8 +86,17 @@ export interface BufferedResponse {
 
 /** Requests `url + path`, and buffers the response. Throws CommandError unless the status is 200. */
 export async function fetchResponse(url: string, path: string, options: FetchOptions = {}): Promise<BufferedResponse> {
-  const response = await openResponse(url, path, options);
-  return { headers: response.headers, body: await readBody(url, response) };
+  try {
+    const response = await openResponse(url, path, options);
+    return { headers: response.headers, body: await readBody(url, response) };
+  } catch (error) {
+    const isGet = options.body === undefined && options.method === undefined;
+    if (isGet || !(error instanceof ConnectionError) || error.failure === 'connect') throw error;
+    throw new ConnectionError(
+      `${error.message}. The request may have taken effect, so check its result before you repeat a change`,
+      error.failure,
+    );
+  }
 }
 
 /** Like `fetchResponse`, but returns as soon as the headers arrive, and leaves the body unread. */
@@ -108,7 +121,7 @@ export async function openResponse(url: string, path: string, options: FetchOpti
   if (options.shouldReportSkippedCells === true) reportSkippedCells(response.headers);
   if (response.status === 200) return response;
   const notFoundText = typeof notFoundMessage === 'function' ? notFoundMessage(response.headers) : notFoundMessage;
-  throw createApiRequestError(url, path, response, decodeUtf8(await readBody(url, response)), notFoundText);
+  throw createResponseError(url, path, response, decodeUtf8(await readBody(url, response)), notFoundText);
 }
 
 const reportedCells = new Set<string>();
@@ -190,7 +203,7 @@ export async function* fetchChunks(
 
 /** Creates the error for a response that ended prematurely. */
 export const createTruncatedResponseError = (url: string): CommandError =>
-  new ConnectionError(`incomplete response from ${url}: retry, or use --url to select another node`, true);
+  new ConnectionError(`incomplete response from ${url}: retry, or use --url to select another node`, 'disconnect');
 
 /** Converts the error that ends a stream whose status was 200. */
 export function createStreamError(url: string, error: { readonly message: string }): ApiRequestError {
@@ -213,23 +226,32 @@ export function createConnectionError(url: string, error: unknown, idleTimeoutMs
     );
   if (/^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)$/.test(code))
     return new CommandError(`the node at ${url} does not use TLS: use http:// in --url`);
+  if (error instanceof DOMException && error.name === 'TimeoutError')
+    return new ConnectionError(
+      `request to ${url} timed out after ${idleTimeoutMs / 1000}s: use --url to select another node`,
+      'timeout',
+    );
   return new ConnectionError(
-    error instanceof DOMException && error.name === 'TimeoutError'
-      ? `request to ${url} timed out after ${idleTimeoutMs / 1000}s: use --url to select another node`
-      : `failed to connect to ${url} (${describeFetchError(error)}): start the node, or use --url to select another`,
-    /^(ECONNRESET|UND_ERR_SOCKET)$/.test(code),
+    `failed to connect to ${url} (${describeFetchError(error)}): start the node, or use --url to select another`,
+    /^(ECONNRESET|EPIPE|UND_ERR_SOCKET)$/.test(code) ? 'disconnect' : 'connect',
   );
 }
 
-function createApiRequestError(
+function createResponseError(
   url: string,
   path: string,
   response: Response,
   body: string,
   notFoundMessage: string | undefined,
-): ApiRequestError {
+): CommandError {
   const details = parseErrorBody(body);
   const { code, message = 'no reason given' } = details;
+  // A node's errors have a code, except for that of /readyz.
+  if ([502, 503, 504].includes(response.status) && code === undefined && details.waiting === undefined)
+    return new ConnectionError(
+      `the proxy at ${url} got no response from a node (${[response.status, details.message ?? []].flat().join(': ')}): check the nodes, and the proxy's timeouts`,
+      'disconnect',
+    );
   if (response.status === 404) {
     // Any web server may return 404, but only a node adds the error code that identifies a missing resource.
     return new ApiRequestError(
@@ -311,7 +333,10 @@ function describeFetchError(error: unknown): string {
  */
 function parseErrorBody(body: string): ErrorBody {
   try {
-    const { waiting, error = { message: waiting } } = JSON.parse(body) as Record<string, Record<string, unknown>>;
+    const { waiting, error = { message: waiting, waiting } } = JSON.parse(body) as Record<
+      string,
+      Record<string, unknown>
+    >;
     const { message, ...otherFields } = error;
     return { ...otherFields, ...(typeof message === 'string' && { message: normalizeMessage(message) }) };
   } catch {

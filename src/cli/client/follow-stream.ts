@@ -3,6 +3,7 @@ import { limits } from '../../common/limits.ts';
 import { readServerSentEvents } from '../../common/server-sent-events.ts';
 import { fetchClusterStatus } from './cluster-api.ts';
 import { CommandError } from '../command.ts';
+import { getNodeUrls } from './credentials.ts';
 import { openResponse, ApiRequestError, hasErrorCode } from './fetch-json.ts';
 import { formatQueryString, type SearchParameters } from './trace-pages.ts';
 
@@ -21,7 +22,8 @@ export async function* followStream(
   parameters: SearchParameters,
   onNotice: (message: string) => void,
 ): AsyncGenerator<unknown, void, void> {
-  let nodeUrls = await listNodeUrls(url);
+  const listedUrls = [...new Set([url, ...getNodeUrls()])];
+  let nodeUrls = [...new Set([...listedUrls, ...(await listOtherMemberUrls(url))])];
   let lastEventId: string | null = null;
   let isDisconnected = false;
   for (let attempt = 0; ; attempt += 1) {
@@ -40,8 +42,8 @@ export async function* followStream(
         for await (const { id, data } of readServerSentEvents(body)) {
           idleTimer.refresh();
           lastEventId = id;
-          // An ID such as `a:687f40c2-12,b:03bd91aa-7` spans several cells, so only the gateway can resume from it.
-          if (id.includes(':')) nodeUrls = [url];
+          // An ID such as `a:687f40c2-12,b:03bd91aa-7` spans several cells, so only a gateway can resume from it.
+          if (id.includes(':')) nodeUrls = listedUrls;
           if (data !== null) yield JSON.parse(data) as unknown;
         }
     } catch (error) {
@@ -60,13 +62,12 @@ export async function* followStream(
   }
 }
 
-/** Returns `url`, followed by the URLs of the other members. */
-async function listNodeUrls(url: string): Promise<string[]> {
+async function listOtherMemberUrls(url: string): Promise<string[]> {
   try {
     const { id, members } = await fetchClusterStatus(url);
-    return [url, ...members.flatMap((member) => (member.id === id || member.http === null ? [] : [member.http]))];
+    return members.flatMap((member) => (member.id === id || member.http === null ? [] : [member.http]));
   } catch (error) {
-    if (error instanceof CommandError) return [url];
+    if (error instanceof CommandError) return [];
     throw error;
   }
 }

@@ -16,6 +16,7 @@ import {
   hasErrorCode,
   reportCellGaps,
 } from './fetch-json.ts';
+import { selectNextNode } from './node-selection.ts';
 
 /** The delay before each repetition. Together, they give a node time to restart. */
 const retryDelaysMs = [500, 5_000, 20_000];
@@ -28,13 +29,14 @@ interface LongQueryResponse<Body> {
   readonly headers: Headers;
 }
 
-/** Repeats the query from the start if its connection is lost. Throws CommandError. */
+/** Repeats the query from the start if its connection is lost, on another node if `--url` has one. Throws CommandError. */
 export async function fetchLongQuery<Body>(
-  url: string,
+  firstUrl: string,
   path: string,
   { body, idleTimeoutMs = clientTimeoutMs }: Pick<FetchOptions, 'body' | 'idleTimeoutMs'> = {},
 ): Promise<LongQueryResponse<Body>> {
   const options = { body, idleTimeoutMs: Math.max(minIdleTimeoutMs, idleTimeoutMs) };
+  let url = firstUrl;
   let hasConnected = false;
   for (let attempt = 0; ; attempt += 1) {
     let headers: Headers | undefined;
@@ -45,7 +47,7 @@ export async function fetchLongQuery<Body>(
       return { body: result.body, gaps: mergeGaps(parseGapHeaders(headers), result.gaps), headers };
     } catch (error) {
       // A node that is down from the start is reported at once.
-      hasConnected ||= headers !== undefined || (error instanceof ConnectionError && error.wasConnected);
+      hasConnected ||= headers !== undefined || (error instanceof ConnectionError && error.failure === 'disconnect');
       const canRetry = hasConnected && (error instanceof ConnectionError || hasErrorCode(error, 'not-ready'));
       const delayMs = retryDelaysMs[attempt];
       if (!canRetry || delayMs === undefined) throw error;
@@ -53,6 +55,7 @@ export async function fetchLongQuery<Body>(
         `Lost connection to ${url}. Repeating the query (${attempt + 1} of ${retryDelaysMs.length}).\n`,
       );
       await new Promise((resolve) => setTimeout(resolve, delayMs));
+      url = await selectNextNode(url);
     }
   }
 }

@@ -13,6 +13,7 @@ import { Backoff } from '../../platform/backoff.ts';
 import { runSync } from '../../platform/executor.ts';
 import { CommandError } from '../command.ts';
 import { countRejectedSpans, incrementCount, tryWalkExport } from './to-otlp.ts';
+import { selectNextNode } from '../client/node-selection.ts';
 import { postExport, readRejection, readStatusMessage } from '../client/post-export.ts';
 import { splitBySignal } from './log-exports.ts';
 
@@ -42,6 +43,7 @@ interface InFlightBatch {
 
 export class SpanSender {
   readonly #options: SenderOptions;
+  #url: string;
   readonly #traceIds = new Set<string>();
   readonly #inFlightBatches: InFlightBatch[] = [];
   #bufferedRequests: Uint8Array[] = [];
@@ -53,6 +55,7 @@ export class SpanSender {
 
   constructor(options: SenderOptions) {
     this.#options = options;
+    this.#url = options.url;
   }
 
   /** The number of distinct traces, formatted for display. Counting stops at `maxCountedTraces`. */
@@ -134,13 +137,14 @@ export class SpanSender {
 
   /** Returns null once the request is acknowledged, or the reason for a permanent rejection. Throws CommandError. */
   async #post(signal: Signal, request: Uint8Array): Promise<string | null> {
-    const { url, maxOutageMs, onRetry } = this.#options;
+    const { maxOutageMs, onRetry } = this.#options;
     const startMs = performance.now();
     const backoff = new Backoff(minBackoffMs, maxBackoffMs);
     const logs = signal === 'logs' ? runSync(restoreLogs(request, { keepsRepeatNumbers: true })) : null;
     const count =
       logs === null ? this.#countSpans(request) : splitByScope(logs).reduce((sum, { spans }) => sum + spans.length, 0);
     for (;;) {
+      const url = this.#url;
       const result = await postExport(url, signal, logs ?? request);
       let reason: string;
       if (result instanceof Error) reason = result.message;
@@ -168,6 +172,8 @@ export class SpanSender {
         throw new CommandError(`${reason.replace(/\.$/, '')}; run the same command again later to resume`);
       onRetry(reason);
       await delay(backoff.nextDelayMs());
+      // A rate limit applies to the client, which must not get a second quota from another node.
+      if (result instanceof Error || result.status !== 429) this.#url = await selectNextNode(url);
     }
   }
 

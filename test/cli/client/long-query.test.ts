@@ -45,6 +45,11 @@ test.each([
     'a node that restarts',
     [progress, refused, Response.json({ error: { code: 'not-ready' } }, { status: 503 }), result],
   ],
+  ...[502, 503, 504].map((status): [string, (string | Response)[]] => [
+    `a node that restarts behind a proxy, which returns ${status}`,
+    [progress, new Response('<html>Bad Gateway</html>', { status }), result],
+  ]),
+  ['a proxy that explains its error', [new Response('no healthy upstream', { status: 503 }), result]],
 ])('returns the result of %s', async (_, responses) => {
   expect(await runQuery(...responses)).toEqual({ body: { name: 'é' }, gaps: [], requestCount: responses.length });
 });
@@ -65,6 +70,7 @@ test.each([
   ['connection refused', refused],
   ['query timed out', `${progress}{"error":{"code":"unavailable","message":"query timed out"}}\n`],
   ['not a Quorate node', '<html>'],
+  ['no quorum', Response.json({ error: { code: 'unavailable', message: 'no quorum' } }, { status: 503 })],
 ])('reports "%s" without repeating the query', async (message, response) => {
   expect(await runQuery(response)).toEqual({ error: expect.stringContaining(message), requestCount: 1 });
 });

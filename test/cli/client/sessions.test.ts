@@ -10,10 +10,11 @@ import { saveSession } from '../../../src/cli/client/sessions.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { runCli } from '../run-quorate.ts';
 
-// credentials.ts treats the first URL that it is given as the user's `--url`. The query string loads a fresh instance
-// of the module, which no other test has used.
+// The query string loads a fresh instance of the module, so that no other test sees the registered URLs.
 const privateInstance = new URL('../../../src/cli/client/credentials.ts?sessions', import.meta.url);
-const { getAuthHeaders, wasSessionWithheld } = (await import(privateInstance.href)) as typeof Credentials;
+const { getAuthHeaders, registerNodeUrls, wasSessionWithheld } = (await import(
+  privateInstance.href
+)) as typeof Credentials;
 
 const session = { session: 'a.b.c.d.e', name: 'ada', until: '2999-01-01T00:00:00Z' };
 const sessionHeaders = { authorization: 'Bearer a.b.c.d.e' };
@@ -23,6 +24,7 @@ afterAll(() => void vi.unstubAllEnvs());
 
 test('a session token is sent to the URL of the login, and to other nodes only over TLS or loopback', async () => {
   saveSession('http://traces.example/one/', session);
+  registerNodeUrls(['http://n2.example:4318', 'http://traces.example/one']);
   const outcomes = [];
   for (const url of [
     'http://traces.example/one',

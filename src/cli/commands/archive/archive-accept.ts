@@ -8,7 +8,8 @@ import { ticketSetting } from '../../../config/client-flags.ts';
 import { createBooleanSetting } from '../../../config/flag-values.ts';
 import { defineSettings } from '../../../config/settings.ts';
 import { fetchClusterResponse, fetchMemberStatus } from '../../client/cluster-api.ts';
-import { defineCommand, CommandError } from '../../command.ts';
+import { CommandError } from '../../command.ts';
+import { defineClientCommand } from '../../client/client-command.ts';
 import { fetchJson, clientTimeoutMs } from '../../client/fetch-json.ts';
 import { formatTable } from '../../output/table.ts';
 import { archiveChangeSettings } from './change-settings.ts';
@@ -33,7 +34,7 @@ const archiveAcceptSettings = defineSettings({
   ...archiveChangeSettings,
 });
 
-export const archiveAccept = defineCommand({
+export const archiveAccept = defineClientCommand({
   command: 'accept <file>',
   describe: 'Accept an archive file that fails verification because it was lost or manually rewritten',
   args: { file: 'File name, as reported by `quorate verify --url` or in an error message' },

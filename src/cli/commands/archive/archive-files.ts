@@ -7,7 +7,8 @@ import { defineSettings } from '../../../config/settings.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 import { warnIfTenantIsSelected } from '../../client/tenant-selection.ts';
 import { formatQueryString } from '../../client/trace-pages.ts';
-import { CommandError, defineCommand, printWarning } from '../../command.ts';
+import { CommandError, printWarning } from '../../command.ts';
+import { defineClientCommand } from '../../client/client-command.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { formatJsonLine } from '../../output/terminal-text.ts';
@@ -25,7 +26,7 @@ const archiveFilesSettings = defineSettings({
   ...connectionSettings,
 });
 
-export const archiveFiles = defineCommand({
+export const archiveFiles = defineClientCommand({
   command: 'files',
   describe: 'List the Parquet files that have the spans of a time range, for DuckDB, ClickHouse or Spark',
   settings: archiveFilesSettings,

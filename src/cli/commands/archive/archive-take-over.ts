@@ -8,7 +8,8 @@ import { createBooleanSetting } from '../../../config/flag-values.ts';
 import { defineSettings } from '../../../config/settings.ts';
 import type { Hold, SkippedFile } from '../../../store/log/archive-record.ts';
 import { fetchArchiveStatus } from './archive-status.ts';
-import { defineCommand, CommandError, formatDocsCommand } from '../../command.ts';
+import { CommandError, formatDocsCommand } from '../../command.ts';
+import { defineClientCommand } from '../../client/client-command.ts';
 import { fetchJson, hasErrorCode } from '../../client/fetch-json.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { formatTenantSuffix } from '../../../store/log/hold-list.ts';
@@ -29,7 +30,7 @@ const takeOverSettings = defineSettings({
   ...archiveChangeSettings,
 });
 
-export const archiveTakeOver = defineCommand({
+export const archiveTakeOver = defineClientCommand({
   command: 'take-over',
   describe: 'Fence off the previous cluster and adopt its archive after a restore or recovery',
   settings: takeOverSettings,

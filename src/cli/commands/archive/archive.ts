@@ -9,7 +9,8 @@ import { archiveTakeOver } from './archive-take-over.ts';
 import { archiveAccept } from './archive-accept.ts';
 import { archiveFiles } from './archive-files.ts';
 import { formatArchiveStatus, fetchArchiveStatus } from './archive-status.ts';
-import { defineCommand, CommandError, formatDocsCommand } from '../../command.ts';
+import { CommandError, formatDocsCommand } from '../../command.ts';
+import { defineClientCommand } from '../../client/client-command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 import { warnIfTenantIsSelected } from '../../client/tenant-selection.ts';
 import { archiveChangeSettings } from './change-settings.ts';
@@ -25,7 +26,7 @@ const archiveWriteSettings = defineSettings({
   ...connectionSettings,
 });
 
-const archiveWrite = defineCommand({
+const archiveWrite = defineClientCommand({
   command: 'write',
   describe: 'Export new spans from a running cluster to an archive',
   settings: archiveWriteSettings,
@@ -37,7 +38,7 @@ const archiveWrite = defineCommand({
   },
 });
 
-const archiveSkip = defineCommand({
+const archiveSkip = defineClientCommand({
   command: 'skip',
   describe: 'Skip a pending archive file that cannot be written; its spans expire without being archived',
   settings: archiveChangeSettings,
@@ -48,7 +49,7 @@ const archiveSkip = defineCommand({
     }),
 });
 
-const archiveStop = defineCommand({
+const archiveStop = defineClientCommand({
   command: 'stop',
   describe: 'Stop archiving; existing files are kept, but unarchived spans are lost when they expire',
   settings: archiveChangeSettings,
@@ -59,7 +60,7 @@ const archiveStop = defineCommand({
     }),
 });
 
-export const archiveCommand = defineCommand({
+export const archiveCommand = defineClientCommand({
   command: 'archive',
   describe: 'Show the status of the Parquet archive, or manage it',
   settings: connectionSettings,

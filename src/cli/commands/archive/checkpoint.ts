@@ -3,7 +3,7 @@
  * auditor keeps the line to verify proofs later.
  */
 import { connectionSettings } from '../../../config/client-flags.ts';
-import { defineCommand } from '../../command.ts';
+import { defineClientCommand } from '../../client/client-command.ts';
 import { fetchJson, getPartialResult } from '../../client/fetch-json.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 import type { ApiResponse } from '../../../api/v1/client-types.ts';
@@ -13,7 +13,7 @@ const notFoundMessage =
 
 type CheckpointResponse = ApiResponse<'getCheckpoint'>;
 
-export const checkpointCommand = defineCommand({
+export const checkpointCommand = defineClientCommand({
   command: 'checkpoint',
   describe: 'Print an audit checkpoint for verifying archived traces',
   settings: connectionSettings,

@@ -4,6 +4,7 @@
  */
 import { connectionSettings } from '../../../config/client-flags.ts';
 import { defineCommand, CommandError } from '../../command.ts';
+import { defineClientCommand } from '../../client/client-command.ts';
 import { fetchJson, hasErrorCode } from '../../client/fetch-json.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
@@ -22,7 +23,7 @@ interface DeviceAuthorization {
 /** The request is a long poll: a node waits up to 20 s for the user before it responds. */
 const pollTimeoutMs = 60_000;
 
-export const loginCommand = defineCommand({
+export const loginCommand = defineClientCommand({
   command: 'login',
   describe: 'Sign in to a cluster through your browser, and save the session for later commands',
   settings: connectionSettings,
@@ -53,10 +54,10 @@ export const logoutCommand = defineCommand({
   command: 'logout',
   describe: 'Sign out by removing the saved session',
   settings: connectionSettings,
-  run: async ({ url }) => {
-    const session = findSession(url);
-    if (session === null) throw new CommandError(`not signed in to ${url}`);
-    saveSession(url, null);
+  run: async ({ url: urls }) => {
+    const session = urls.map(findSession).find((found) => found !== null);
+    if (session === undefined) throw new CommandError(`not signed in to ${urls.join(', ')}`);
+    for (const url of urls) saveSession(url, null);
     await printAll([`Signed out ${sanitizeForTerminal(session.name)}.\n`]);
   },
 });

@@ -4,7 +4,7 @@ import { connectionSettings } from '../../../config/client-flags.ts';
 import { createBooleanSetting } from '../../../config/flag-values.ts';
 import { defineSettings } from '../../../config/settings.ts';
 import { fetchClusterStatus } from '../../client/cluster-api.ts';
-import { defineCommand } from '../../command.ts';
+import { defineClientCommand } from '../../client/client-command.ts';
 import { fetchJson, type FetchOptions } from '../../client/fetch-json.ts';
 import { formatUnreplicated } from './unreplicated.ts';
 import type { ApiResponse } from '../../../api/v1/client-types.ts';
@@ -21,7 +21,7 @@ const removeMemberSettings = defineSettings({
   ),
 });
 
-export const clusterAdd = defineCommand({
+export const clusterAdd = defineClientCommand({
   command: 'add <id>',
   describe: 'Add a node that was started with --join; it becomes a voter once it has caught up',
   args: { id: 'ID of the node to add' },
@@ -34,7 +34,7 @@ export const clusterAdd = defineCommand({
   run: ({ url }, { id }) => changeMembership(url, membersPath, { body: { id } }, `${String(id)} was added`),
 });
 
-export const clusterReplace = defineCommand({
+export const clusterReplace = defineClientCommand({
   command: 'replace <id> <by>',
   describe: 'Replace a member with a node that was started with --join, once that node has caught up',
   args: { id: 'ID of the member to remove', by: 'ID of the replacement node' },
@@ -47,7 +47,7 @@ export const clusterReplace = defineCommand({
   },
 });
 
-export const clusterRemove = defineCommand({
+export const clusterRemove = defineClientCommand({
   command: 'remove <id>',
   describe: 'Remove a member (you must then stop the node and delete its data directory yourself)',
   args: { id: 'ID of the member to remove' },

@@ -3,7 +3,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connectionSettings } from '../../../config/client-flags.ts';
 import { type Mode, modes } from '../../../raft/types.ts';
 import { fetchClusterStatus, type ClusterStatus } from '../../client/cluster-api.ts';
-import { defineCommand, CommandError, formatDocsCommand } from '../../command.ts';
+import { CommandError, formatDocsCommand } from '../../command.ts';
+import { defineClientCommand } from '../../client/client-command.ts';
 import { fetchJson, ApiRequestError } from '../../client/fetch-json.ts';
 import { formatUnreplicated } from './unreplicated.ts';
 
@@ -15,7 +16,7 @@ const pollIntervalMs = 250;
 /** Progress is printed only if the switch takes longer than this. */
 const progressDelayMs = 1_000;
 
-export const clusterMode = defineCommand({
+export const clusterMode = defineClientCommand({
   command: 'mode <mode>',
   describe: 'Set whether exports are acknowledged after a quorum (cp) or one node (ap) has stored them',
   args: { mode: modes.join(' or ') },

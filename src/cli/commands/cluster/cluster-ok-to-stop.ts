@@ -7,6 +7,7 @@ import { connectionSettings } from '../../../config/client-flags.ts';
 import { parseDurationMs, createBooleanSetting } from '../../../config/flag-values.ts';
 import { defineSettings } from '../../../config/settings.ts';
 import { defineCommand, CommandError } from '../../command.ts';
+import { connectToCluster } from '../../client/client-command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 import type { ApiResponse } from '../../../api/v1/client-types.ts';
 
@@ -14,7 +15,7 @@ const pollIntervalMs = 500;
 
 const okToStopSettings = defineSettings({
   ...connectionSettings,
-  url: { ...connectionSettings.url, description: 'URL of the node to be stopped.' },
+  url: { ...connectionSettings.url, description: 'URL of the node to be stopped. Only --all accepts several.' },
   wait: {
     kind: 'scalar',
     placeholder: 'AGE',
@@ -31,7 +32,12 @@ export const clusterOkToStop = defineCommand({
   settings: okToStopSettings,
   epilogue:
     'Exits with code 0 if the node can be stopped. You can stop the next node once this one has restarted and is ready.',
-  run: async ({ url, wait: waitMs, all: shouldStopAll }) => {
+  run: async ({ url: urls, wait: waitMs, all: shouldStopAll }) => {
+    if (urls.length > 1 && !shouldStopAll)
+      throw new CommandError(
+        `--url lists ${urls.length} nodes, but this command applies to one: pass the node to be stopped, for example --url ${urls[0]}`,
+      );
+    const url = await connectToCluster(urls);
     if (shouldStopAll) {
       const { nodes = [], forMs } = await requestOkToStop(url, { all: true });
       process.stdout.write(`All nodes may stop within ${formatGracePeriod(forMs)}. Notified: ${nodes.join(', ')}\n`);

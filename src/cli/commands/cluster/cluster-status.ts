@@ -13,7 +13,8 @@ import {
   WrongNodeError,
 } from '../../client/cluster-api.ts';
 import { isBacklogReported } from '../../../replication/transport/transport.ts';
-import { defineCommand, formatDocsCommand } from '../../command.ts';
+import { formatDocsCommand } from '../../command.ts';
+import { defineClientCommand } from '../../client/client-command.ts';
 import { ApiRequestError, reportSkippedCells } from '../../client/fetch-json.ts';
 import { wasSessionWithheld } from '../../client/credentials.ts';
 import { formatBackupName, listBackupRemarks } from '../../../common/backup-status.ts';
@@ -42,7 +43,7 @@ const columnLegend = `Columns:
   DONE      percentage of the eligible data that has been packed
 See ${formatDocsCommand('health')} for details.`;
 
-export const clusterStatusCommand = defineCommand({
+export const clusterStatusCommand = defineClientCommand({
   command: 'status',
   describe: "Show the cluster's members, leader and node health",
   settings: connectionSettings,

@@ -4,7 +4,7 @@ import type { routes } from '../../../api/v1/routes.ts';
 import { connectionSettings } from '../../../config/client-flags.ts';
 import { defineSettings } from '../../../config/settings.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
-import { defineCommand } from '../../command.ts';
+import { defineClientCommand } from '../../client/client-command.ts';
 import { formatTable } from '../../output/table.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 
@@ -13,7 +13,7 @@ const idleTimeoutMs = 600_000;
 
 const syncCellsSettings = defineSettings({ ...connectionSettings });
 
-export const clusterSyncCells = defineCommand({
+export const clusterSyncCells = defineClientCommand({
   command: 'sync-cells',
   describe: "Copy all deletions and legal holds to a gateway's cells that lack them",
   settings: syncCellsSettings,

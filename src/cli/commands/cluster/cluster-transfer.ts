@@ -2,7 +2,8 @@
 import { connectionSettings } from '../../../config/client-flags.ts';
 import { parseNodeId } from '../../../config/flag-values.ts';
 import { defineSettings } from '../../../config/settings.ts';
-import { defineCommand, CommandError } from '../../command.ts';
+import { CommandError } from '../../command.ts';
+import { defineClientCommand } from '../../client/client-command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 import type { ApiResponse } from '../../../api/v1/client-types.ts';
 
@@ -17,7 +18,7 @@ const transferSettings = defineSettings({
   ...connectionSettings,
 });
 
-export const clusterTransfer = defineCommand({
+export const clusterTransfer = defineClientCommand({
   command: 'transfer',
   describe: 'Transfer leadership to another node',
   settings: transferSettings,

@@ -18,6 +18,7 @@ import { BackupProgress } from '../../backup/progress.ts';
 import { verifyBackup } from '../../backup/verify-backup.ts';
 import { warnIfTenantIsSelected } from '../../client/tenant-selection.ts';
 import { CommandError, defineCommand, printWarning } from '../../command.ts';
+import { defineClientCommand } from '../../client/client-command.ts';
 import { resolveDestination } from '../../destination.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 
@@ -91,7 +92,7 @@ const backupVerify = defineCommand({
   },
 });
 
-const backupForget = defineCommand({
+const backupForget = defineClientCommand({
   command: 'forget <backup>',
   describe: 'Make the cluster forget a backup that no longer exists',
   args: { backup: 'ID or destination of the backup, as shown by `quorate cluster status`' },
@@ -120,7 +121,7 @@ const backupForget = defineCommand({
   },
 });
 
-export const backupCommand = defineCommand({
+export const backupCommand = defineClientCommand({
   command: 'backup',
   describe: 'Back up a running cluster, or verify a backup',
   subcommands: [backupVerify, backupForget],

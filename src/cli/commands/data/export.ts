@@ -14,9 +14,11 @@ import { exportLocalLog, type LocalExport } from '../../../recovery/export-local
 import type { Signal } from '../../../otlp/constants.ts';
 import { withDirectoryCopy } from '../../../platform/real/directory-copy.ts';
 import { openRealPlatform } from '../../../platform/real/platform.ts';
-import { defineCommand, CommandError } from '../../command.ts';
+import { CommandError } from '../../command.ts';
+import { defineClientCommand } from '../../client/client-command.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';
+import { selectNextNode } from '../../client/node-selection.ts';
 import { itemNames, postExport, readRejection, type Rejection, readStatusMessage } from '../../client/post-export.ts';
 import { reindexSettings } from './reindex.ts';
 
@@ -27,7 +29,7 @@ const tenantsUnsupportedMessage = 'the cluster does not support tenants: upgrade
 const exportSettings = defineSettings({
   ...reindexSettings,
   ...connectionSettings,
-  url: { ...connectionSettings.url, description: 'URL of the node to send the spans to.' },
+  url: { ...connectionSettings.url, description: 'URLs of one or more nodes of the cluster that receives the spans.' },
   tenant: {
     ...tenantSettings.tenant,
     description:
@@ -36,7 +38,7 @@ const exportSettings = defineSettings({
   },
 });
 
-export const exportCommand = defineCommand({
+export const exportCommand = defineClientCommand({
   command: 'export',
   describe: "Send a stopped node's unreplicated spans and log records (ap mode) to a cluster",
   settings: exportSettings,
@@ -91,7 +93,7 @@ class TenantSender {
   readonly sentCounts = new Map<Signal, number>();
   /** One entry for each tenant and signal, with the first reason. */
   readonly rejections = new Map<string, Rejection & Pick<LocalExport, 'tenant' | 'signal'>>();
-  readonly #url: string;
+  #url: string;
   readonly #selectedTenants: readonly string[] | null;
   /** Why a tenant cannot be written, or null if it can. Every server can store the default tenant. */
   readonly #tenantErrors = new Map<string, string | null>([[defaultTenant, null]]);
@@ -104,7 +106,7 @@ class TenantSender {
   async send(localExport: LocalExport): Promise<void> {
     const { tenant, signal, count } = localExport;
     const reason = await this.#findTenantError(tenant);
-    const rejection = reason === null ? await sendExport(this.#url, localExport) : { count, reason };
+    const rejection = reason === null ? await this.#sendExport(localExport) : { count, reason };
     this.sentCounts.set(signal, (this.sentCounts.get(signal) ?? 0) + count - rejection.count);
     if (rejection.count === 0) return;
     const key = `${tenant} ${signal}`;
@@ -116,34 +118,36 @@ class TenantSender {
     if (!isSelected(tenant, this.#selectedTenants)) return `--tenant does not include "${tenant}"`;
     if (!this.#tenantErrors.has(tenant)) {
       // Probe with an empty export, because an earlier release would store real spans in the default tenant.
-      const probe = await sendExport(this.#url, { tenant, signal: 'traces', request: new Uint8Array(0), count: 1 });
+      const probe = await this.#sendExport({ tenant, signal: 'traces', request: new Uint8Array(0), count: 1 });
       this.#tenantErrors.set(tenant, probe.count === 0 ? null : probe.reason);
     }
     return this.#tenantErrors.get(tenant) ?? null;
   }
-}
 
-/** Sends a request, and retries transient failures up to `maxAttempts` times. Throws CommandError. */
-async function sendExport(url: string, { tenant, signal, request, count }: LocalExport): Promise<Rejection> {
-  const pluralItemName = `${itemNames[signal]}s`;
-  for (let attempt = 1; ; attempt += 1) {
-    const response = await postExport(url, signal, request, { [tenantHeader]: tenant });
-    let reason = 'no response';
-    if (!(response instanceof Error)) {
-      const { status, headers, body } = response;
-      if (status === 200 && tenant !== defaultTenant && !headers.has(strictTenantsHeader))
-        return { count, reason: tenantsUnsupportedMessage };
-      const rejection = readRejection(signal, count, response);
-      if (rejection !== null) return rejection;
-      const message = readStatusMessage(body);
-      reason = message === '' ? `HTTP ${status}` : `HTTP ${status}: ${sanitizeForTerminal(message)}`;
-      if (status === 403) return { count, reason };
+  /** Sends a request, and retries transient failures up to `maxAttempts` times. Throws CommandError. */
+  async #sendExport({ tenant, signal, request, count }: LocalExport): Promise<Rejection> {
+    const pluralItemName = `${itemNames[signal]}s`;
+    for (let attempt = 1; ; attempt += 1) {
+      const url = this.#url;
+      const response = await postExport(url, signal, request, { [tenantHeader]: tenant });
+      let reason = 'no response';
+      if (!(response instanceof Error)) {
+        const { status, headers, body } = response;
+        if (status === 200 && tenant !== defaultTenant && !headers.has(strictTenantsHeader))
+          return { count, reason: tenantsUnsupportedMessage };
+        const rejection = readRejection(signal, count, response);
+        if (rejection !== null) return rejection;
+        const message = readStatusMessage(body);
+        reason = message === '' ? `HTTP ${status}` : `HTTP ${status}: ${sanitizeForTerminal(message)}`;
+        if (status === 403) return { count, reason };
+      }
+      const isTransient = response instanceof Error || [429, 502, 503, 504].includes(response.status);
+      if (!isTransient || attempt === maxAttempts)
+        throw new CommandError(
+          `failed to send ${pluralItemName} to ${url} (${reason}): retry the command; ${pluralItemName} that are sent twice are deduplicated`,
+        );
+      await delay(retryDelayMs);
+      if (response instanceof Error || response.status !== 429) this.#url = await selectNextNode(url);
     }
-    const isTransient = response instanceof Error || [429, 502, 503, 504].includes(response.status);
-    if (!isTransient || attempt === maxAttempts)
-      throw new CommandError(
-        `failed to send ${pluralItemName} to ${url} (${reason}): retry the command; ${pluralItemName} that are sent twice are deduplicated`,
-      );
-    await delay(retryDelayMs);
   }
 }

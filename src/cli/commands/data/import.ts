@@ -8,7 +8,8 @@ import { connectionSettings } from '../../../config/client-flags.ts';
 import { createChoiceSetting, parseDurationMs, parseUrl, parseFile } from '../../../config/flag-values.ts';
 import { defineSettings } from '../../../config/settings.ts';
 import { fetchClusterStatus } from '../../client/cluster-api.ts';
-import { defineCommand, CommandError, getArgumentValues } from '../../command.ts';
+import { CommandError, getArgumentValues } from '../../command.ts';
+import { defineClientCommand } from '../../client/client-command.ts';
 import { maxOutageMs, type InputFile, ImportRun } from '../../import/import-run.ts';
 import { SourceReader } from '../../import/source-reader.ts';
 import { readHeadersFile, SourceClient } from '../../import/source-client.ts';
@@ -46,10 +47,10 @@ export const importSettings = defineSettings({
     'Whether to import the log records that have a trace ID. The nodes also apply their own --logs setting.',
   ),
   ...connectionSettings,
-  url: { ...connectionSettings.url, description: 'URL of the node to send the spans to.' },
+  url: { ...connectionSettings.url, description: 'URLs of one or more nodes of the cluster that receives the spans.' },
 });
 
-export const importCommand = defineCommand({
+export const importCommand = defineClientCommand({
   command: 'import [file..]',
   describe: 'Import traces from the OpenTelemetry Collector, Jaeger, Tempo, Zipkin or Quorate',
   args: { file: 'Files or directories to import; use - for standard input' },

@@ -2,8 +2,8 @@
  * `quorate verify`: checks that the data of a stopped node is intact, or that the nodes of a running cluster have
  * identical data and an intact archive. It exits with code 1 if there are findings.
  */
-import { tenantSettings, jsonSetting } from '../../../config/client-flags.ts';
-import { parseUrl, createBooleanSetting } from '../../../config/flag-values.ts';
+import { tenantSettings, connectionSettings, jsonSetting } from '../../../config/client-flags.ts';
+import { createBooleanSetting } from '../../../config/flag-values.ts';
 import { credentialSettings } from '../../../config/node-credentials.ts';
 import { nodeSettings } from '../../../config/node-flags.ts';
 import { packStoreName } from '../../../store/packs/pack-store.ts';
@@ -17,6 +17,7 @@ import { checkLevelFiles, measureLevelStore } from '../../../platform/real/level
 import { localStoreNames } from '../../../replication/ap/local-log.ts';
 import type { Finding } from '../../../store/finding.ts';
 import type { VerifiedDirectory } from '../../../recovery/verify-directory.ts';
+import { connectToCluster } from '../../client/client-command.ts';
 import { fetchResponse, reportSkippedCells } from '../../client/fetch-json.ts';
 import { defineCommand, CommandError } from '../../command.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
@@ -32,10 +33,8 @@ export const verifySettings = defineSettings({
     default: '<none>',
   },
   url: {
-    kind: 'scalar',
-    placeholder: 'URL',
-    description: 'URL of any node in a running cluster. Compares the data on all of its nodes.',
-    parse: parseUrl,
+    ...connectionSettings.url,
+    description: 'URLs of one or more nodes of a running cluster. Compares the data on all of its nodes.',
     default: '<none>',
   },
   ...credentialSettings,
@@ -61,7 +60,7 @@ export const verifyCommand = defineCommand({
       );
     // A flag overrides the environment, even when one sets `--data` and the other `--url`.
     if (url !== null && argv['data'] === undefined && (dataDir === null || argv['url'] !== undefined))
-      await verifyCluster(url, json, shouldSkipArchive);
+      await verifyCluster(await connectToCluster(url), json, shouldSkipArchive);
     else if (dataDir !== null) await verifyData(dataDir, json);
     else
       throw new ConfigError(

@@ -10,7 +10,8 @@ import { decodeTextFile } from '../../../platform/text-file.ts';
 import type { AlertRule } from '../../../service/alerts/alert-rule.ts';
 import { clientTimeoutMs, fetchResponse, parseJsonBody } from '../../client/fetch-json.ts';
 import { fetchLongQuery } from '../../client/long-query.ts';
-import { CommandError, defineCommand } from '../../command.ts';
+import { CommandError } from '../../command.ts';
+import { defineClientCommand } from '../../client/client-command.ts';
 import { formatAlertTime, renderAlertRules, renderBacktest } from '../../output/alert-report.ts';
 import { formatJsonLine, sanitizeForTerminal } from '../../output/terminal-text.ts';
 
@@ -54,7 +55,7 @@ const alertTestSettings = defineSettings({
   ...alertListSettings,
 });
 
-export const alertList = defineCommand({
+export const alertList = defineClientCommand({
   command: 'list',
   describe: 'List the alert rules, with their state and open traces',
   settings: alertListSettings,
@@ -65,7 +66,7 @@ export const alertList = defineCommand({
   },
 });
 
-export const alertTest = defineCommand({
+export const alertTest = defineClientCommand({
   command: 'test <file>',
   describe: 'Check a rules file, and show what it would have done in the past',
   args: { file: 'A YAML file of alert rules' },

@@ -6,7 +6,8 @@ import { connectionSettings, jsonSetting } from '../../../config/client-flags.ts
 import { createFileSetting } from '../../../config/flag-values.ts';
 import { defineSettings } from '../../../config/settings.ts';
 import { exportDeletions } from '../../backup/cluster-state.ts';
-import { defineCommand, CommandError } from '../../command.ts';
+import { CommandError } from '../../command.ts';
+import { defineClientCommand } from '../../client/client-command.ts';
 import { fetchJson, getPartialResult } from '../../client/fetch-json.ts';
 import { formatLocalTime, formatShortTime } from '../../output/local-time.ts';
 import { formatTable } from '../../output/table.ts';
@@ -32,7 +33,7 @@ const deletionsSettings = defineSettings({
   ...connectionSettings,
 });
 
-export const deletionsCommand = defineCommand({
+export const deletionsCommand = defineClientCommand({
   command: 'deletions [number]',
   describe: 'List deletions and their purge status',
   args: { number: 'Number of the deletion to show in detail' },

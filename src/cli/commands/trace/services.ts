@@ -5,7 +5,7 @@ import { formatCountAccuracy, formatDuration } from '../../../common/format.ts';
 import { fromPowerOfTwoBuckets, mergeDurations, computeQuantileNs } from '../../../common/duration-histogram.ts';
 import { canBePathParameter } from '../../../common/path-parameters.ts';
 import { defineSettings } from '../../../config/settings.ts';
-import { defineCommand } from '../../command.ts';
+import { defineClientCommand } from '../../client/client-command.ts';
 import { fetchStatistics } from '../../client/fetch-statistics.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
@@ -50,7 +50,7 @@ const servicesSettings = defineSettings({
   ...connectionSettings,
 });
 
-export const servicesCommand = defineCommand({
+export const servicesCommand = defineClientCommand({
   command: 'services [name]',
   describe: 'Show request rate, errors and latency by service, or by operation for one service',
   args: { name: 'Service to break down by operation' },

@@ -4,7 +4,8 @@ import { limits } from '../../../common/limits.ts';
 import { connectionSettings, jsonSetting } from '../../../config/client-flags.ts';
 import { defineSettings } from '../../../config/settings.ts';
 import { clientTimeoutMs, fetchJson } from '../../client/fetch-json.ts';
-import { CommandError, defineCommand } from '../../command.ts';
+import { CommandError } from '../../command.ts';
+import { defineClientCommand } from '../../client/client-command.ts';
 import { formatJsonLine, sanitizeForTerminal } from '../../output/terminal-text.ts';
 
 export const fetchStoredTenants = async (url: string): Promise<StoredTenants> =>
@@ -14,7 +15,7 @@ export const fetchStoredTenants = async (url: string): Promise<StoredTenants> =>
 
 const tenantsSettings = defineSettings({ json: jsonSetting, ...connectionSettings });
 
-export const tenantsCommand = defineCommand({
+export const tenantsCommand = defineClientCommand({
   command: 'tenants',
   describe: 'List the tenants that have data',
   settings: tenantsSettings,

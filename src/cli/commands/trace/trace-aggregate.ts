@@ -12,13 +12,13 @@ import { measureSyntax } from '../../../common/measures.ts';
 import { formatWallTime, formatZonedIsoTime } from '../../../common/time-zone.ts';
 import { dayMs } from '../../../common/units.ts';
 import { connectionSettings } from '../../../config/client-flags.ts';
-import type { ResolvedSettings } from '../../../config/command-flags.ts';
 import { parseCount, createBooleanSetting, createChoiceSetting } from '../../../config/flag-values.ts';
 import { ConfigError, InvalidValue, defineSettings } from '../../../config/settings.ts';
 import { ApiRequestError } from '../../client/fetch-json.ts';
 import { fetchLongQuery } from '../../client/long-query.ts';
 import { formatQueryString } from '../../client/trace-pages.ts';
-import { CommandError, defineCommand, getArgumentValues } from '../../command.ts';
+import { CommandError, getArgumentValues } from '../../command.ts';
+import { type ClientSettings, defineClientCommand } from '../../client/client-command.ts';
 import { isFailureGap } from '../../output/gap-report.ts';
 import { printAll } from '../../output/print.ts';
 import { formatTable } from '../../output/table.ts';
@@ -108,7 +108,7 @@ const aggregateSettings = defineSettings({
   consistency: consistencySetting,
 });
 
-export const traceAggregate = defineCommand({
+export const traceAggregate = defineClientCommand({
   command: 'aggregate [query..]',
   describe: 'Compute counts, sums and percentiles of spans, by group and over time',
   args: { query: 'Search query; omit it to measure all spans' },
@@ -132,7 +132,7 @@ export const traceAggregate = defineCommand({
   },
 });
 
-async function printAggregate(q: string, settings: ResolvedSettings<typeof aggregateSettings>): Promise<void> {
+async function printAggregate(q: string, settings: ClientSettings<typeof aggregateSettings>): Promise<void> {
   const { url, measure, by, sort, order, limit, step, consistency } = settings;
   const range = resolveReportRange(settings);
   const { timeZone } = range;

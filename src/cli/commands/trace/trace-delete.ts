@@ -8,13 +8,13 @@ import { parseCount, createBooleanSetting, createFileSetting } from '../../../co
 import { formatTraceNotFound } from '../../client/fetch-trace.ts';
 import { pluralize } from '../../../common/format.ts';
 import { getReportedGaps, summarizeGaps } from '../../../service/deletion/gaps.ts';
-import type { ResolvedSettings } from '../../../config/command-flags.ts';
 import { ConfigError, InvalidValue, defineSettings } from '../../../config/settings.ts';
 import type { DeletionPreviewChunk, DeletionPreview, DeletionGap, DeletionResult } from '../../../common/api-types.ts';
 import { limits } from '../../../common/limits.ts';
 import { TraceIdList } from '../../../service/trace-id-list.ts';
 import { promptUser } from '../../output/prompt.ts';
-import { defineCommand, CommandError } from '../../command.ts';
+import { CommandError } from '../../command.ts';
+import { type ClientSettings, defineClientCommand } from '../../client/client-command.ts';
 import { BackupError } from '../../../backup/backup-error.ts';
 import { fetchBackups } from '../../backup/cluster-state.ts';
 import { formatBackupName } from '../../../common/backup-status.ts';
@@ -40,7 +40,7 @@ import { defaultTenant, strictTenantsHeader, tenantHeader } from '../../../commo
 import { getSelectedTenants } from '../../client/credentials.ts';
 import { fetchStoredTenants } from './tenants.ts';
 
-type DeleteSettings = ResolvedSettings<typeof deleteSettings>;
+type DeleteSettings = ClientSettings<typeof deleteSettings>;
 
 const deletionsPath = '/api/v1/deletions';
 /** A node sends nothing while it reads the archive, or while it appends all trace IDs to the log. */
@@ -112,7 +112,7 @@ export const deleteSettings = defineSettings({
   ...connectionSettings,
 });
 
-export const traceDelete = defineCommand({
+export const traceDelete = defineClientCommand({
   command: 'delete [trace-id]',
   describe: 'Delete a trace, or all traces that match --where, from every node and the archive',
   args: traceIdArgs,

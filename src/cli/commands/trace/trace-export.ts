@@ -1,11 +1,11 @@
 /** `quorate trace export`: writes all matching spans as CSV or OTLP JSON lines. */
 import { exportFormats } from '../../../common/export-stream.ts';
 import { connectionSettings } from '../../../config/client-flags.ts';
-import type { ResolvedSettings } from '../../../config/command-flags.ts';
 import { createChoiceSetting } from '../../../config/flag-values.ts';
 import { ConfigError, defineSettings } from '../../../config/settings.ts';
 import { formatQueryString } from '../../client/trace-pages.ts';
-import { defineCommand, getArgumentValues } from '../../command.ts';
+import { getArgumentValues } from '../../command.ts';
+import { type ClientSettings, defineClientCommand } from '../../client/client-command.ts';
 import { printArchiveScanEstimate } from './archive-estimate.ts';
 import { saveExport } from './export-file.ts';
 import { reportQueryError } from './query-error.ts';
@@ -41,7 +41,7 @@ const traceExportSettings = defineSettings({
   consistency: consistencySetting,
 });
 
-export const traceExport = defineCommand({
+export const traceExport = defineClientCommand({
   command: 'export [query..]',
   describe: 'Export all matching spans as CSV or OTLP JSON lines',
   args: { query: 'Search query; omit it to export all spans' },
@@ -58,7 +58,7 @@ export const traceExport = defineCommand({
   },
 });
 
-async function exportSpans(q: string, settings: ResolvedSettings<typeof traceExportSettings>): Promise<void> {
+async function exportSpans(q: string, settings: ClientSettings<typeof traceExportSettings>): Promise<void> {
   const { url, columns, output, bom, consistency } = settings;
   const format = settings.format ?? (/\.(?:nd)?jsonl?$/i.test(output ?? '') ? 'otlp' : 'csv');
   if (format !== 'csv' && (columns !== null || bom))

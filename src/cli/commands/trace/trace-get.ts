@@ -15,7 +15,7 @@ import { runSync } from '../../../platform/executor.ts';
 import { formatQuery } from '../../../query/language/format-query.ts';
 import { spanKinds } from '../../../query/language/keywords.ts';
 import { formatQueryString } from '../../client/trace-pages.ts';
-import { defineCommand } from '../../command.ts';
+import { defineClientCommand } from '../../client/client-command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 import { fetchTrace } from '../../client/fetch-trace.ts';
 import { formatGapWarning, isFailureGap, omitCellGaps } from '../../output/gap-report.ts';
@@ -38,7 +38,7 @@ export const traceGetSettings = defineSettings({
   json: jsonFormatSetting,
 });
 
-export const traceGet = defineCommand({
+export const traceGet = defineClientCommand({
   command: 'get <trace-id>',
   describe: 'Show a trace',
   args: traceIdArgs,

@@ -6,7 +6,7 @@ import { formatTraceNotFound } from '../../client/fetch-trace.ts';
 import type { Hold } from '../../../store/log/archive-record.ts';
 import { formatTenantSuffix } from '../../../store/log/hold-list.ts';
 import { defaultTenant } from '../../../common/tenants.ts';
-import { defineCommand } from '../../command.ts';
+import { defineClientCommand } from '../../client/client-command.ts';
 import { fetchJson, type FetchOptions, getPartialResult } from '../../client/fetch-json.ts';
 import { fetchLinearizableOrStale } from '../../client/linearizable-read.ts';
 import { formatShortTime } from '../../output/local-time.ts';
@@ -46,7 +46,7 @@ const holdsSettings = defineSettings({
   ...connectionSettings,
 });
 
-export const traceHold = defineCommand({
+export const traceHold = defineClientCommand({
   command: 'hold <trace-id>',
   describe: 'Place a legal hold that keeps a trace in the archive regardless of --archive-keep',
   args: traceIdArgs,
@@ -60,7 +60,7 @@ export const traceHold = defineCommand({
   },
 });
 
-export const traceRelease = defineCommand({
+export const traceRelease = defineClientCommand({
   command: 'release <trace-id>',
   describe: 'Release a legal hold, so that --archive-keep applies to the trace again',
   args: traceIdArgs,
@@ -81,7 +81,7 @@ export const traceRelease = defineCommand({
   },
 });
 
-export const traceHolds = defineCommand({
+export const traceHolds = defineClientCommand({
   command: 'holds',
   describe: 'List traces under legal hold',
   settings: holdsSettings,

@@ -2,7 +2,8 @@
 import { formatTraceNotFound } from '../../client/fetch-trace.ts';
 import { describeFaults } from '../../../common/archive-faults.ts';
 import { connectionSettings } from '../../../config/client-flags.ts';
-import { defineCommand, CommandError } from '../../command.ts';
+import { CommandError } from '../../command.ts';
+import { defineClientCommand } from '../../client/client-command.ts';
 import { fetchJson, archiveRepairHint } from '../../client/fetch-json.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
@@ -13,7 +14,7 @@ import type { ApiResponse, WithOptional } from '../../../api/v1/client-types.ts'
 
 type ProofResponse = WithOptional<ApiResponse<'proveTrace'>, 'unprovenRecords' | 'skippedFiles'>;
 
-export const traceProve = defineCommand({
+export const traceProve = defineClientCommand({
   command: 'prove <trace-id>',
   describe: 'Print an integrity proof for an archived trace, for offline verification',
   args: traceIdArgs,

@@ -4,12 +4,12 @@ import type { TraceOverview } from '../../../common/api-types.ts';
 import { hasGap, listFaults } from '../../../common/gaps.ts';
 import { groupOrderNames } from '../../../common/group-orders.ts';
 import { connectionSettings } from '../../../config/client-flags.ts';
-import type { ResolvedSettings } from '../../../config/command-flags.ts';
 import { parseCount, createBooleanSetting, createChoiceSetting } from '../../../config/flag-values.ts';
 import { ConfigError, InvalidValue, defineSettings } from '../../../config/settings.ts';
 import { formatGapWarning, isFailureGap, omitCellGaps } from '../../output/gap-report.ts';
 import { promptUser } from '../../output/prompt.ts';
-import { defineCommand, CommandError, getArgumentValues, formatDocsCommand } from '../../command.ts';
+import { CommandError, getArgumentValues, formatDocsCommand } from '../../command.ts';
+import { type ClientSettings, defineClientCommand } from '../../client/client-command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
@@ -74,7 +74,7 @@ export const searchSettings = defineSettings({
   consistency: consistencySetting,
 });
 
-export const traceSearch = defineCommand({
+export const traceSearch = defineClientCommand({
   command: 'search [query..]',
   describe: 'Search for traces',
   args: { query: 'Search query; omit it to show the newest traces' },
@@ -109,7 +109,7 @@ export const traceSearch = defineCommand({
   },
 });
 
-type SearchSettings = ResolvedSettings<typeof searchSettings>;
+type SearchSettings = ClientSettings<typeof searchSettings>;
 
 /** Yields the next traces, and shows a status line on stderr while the search continues without results. */
 async function* fetchWithProgress(pager: TracePager, limit: number, bar: ProgressBar): AsyncGenerator<TraceOverview> {

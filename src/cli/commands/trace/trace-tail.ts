@@ -2,7 +2,8 @@
 import { pluralize } from '../../../common/format.ts';
 import { connectionSettings } from '../../../config/client-flags.ts';
 import { defineSettings } from '../../../config/settings.ts';
-import { defineCommand, getArgumentValues } from '../../command.ts';
+import { getArgumentValues } from '../../command.ts';
+import { defineClientCommand } from '../../client/client-command.ts';
 import { followStream } from '../../client/follow-stream.ts';
 import { printAll } from '../../output/print.ts';
 import { reportQueryError, defaultTableWidth } from './query-error.ts';
@@ -23,7 +24,7 @@ const tailSettings = defineSettings({
   ...connectionSettings,
 });
 
-export const traceTail = defineCommand({
+export const traceTail = defineClientCommand({
   command: 'tail [query..]',
   describe: 'Stream traces as they arrive',
   args: { query: 'Search query; omit it to show all traces' },
