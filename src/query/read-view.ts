@@ -140,8 +140,8 @@ export interface RunSource {
   readonly list: (first: number, last: number) => readonly EntryRange[];
   /** Whether a result of `list` is still valid. */
   readonly has: (run: EntryRange) => boolean;
-  /** Whether the valid runs are known to have no deleted trace. */
-  readonly arePurged: () => boolean;
+  /** Whether a valid run is known to have no deleted trace. */
+  readonly isPurged: (run: EntryRange) => boolean;
   /** Resolves with null if the index is gone or corrupt. */
   readonly read: (run: EntryRange, chunks: readonly number[]) => Promise<Uint8Array[] | null>;
 }

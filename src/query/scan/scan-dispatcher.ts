@@ -140,7 +140,7 @@ export class ScanDispatcher {
     const runs = packs?.runs;
     if (runs === undefined) return null;
     let deleted: DeletedFilter | null = null;
-    while (!runs.arePurged() && deleted?.newestIndex !== this.#tombstoneIndex)
+    while (!items.every(({ run }) => runs.isPurged(run)) && deleted?.newestIndex !== this.#tombstoneIndex)
       deleted = await this.#loadDeletedFilter();
     if (!items.every(({ run }) => runs.has(run))) return null;
     const input: RunInput<Params> = {
@@ -149,10 +149,10 @@ export class ScanDispatcher {
       params,
       runs: items.map(({ run, entryRanges }) => {
         const { id, first, last } = segments.getPackedSegment(run);
-        return { id, first, last, entryRanges };
+        return { id, first, last, entryRanges, isPurged: runs.isPurged(run) };
       }),
       tombstoneIndex: this.#tombstoneIndex,
-      deletedFilter: runs.arePurged() ? null : (deleted?.bits ?? null),
+      deletedFilter: deleted?.bits ?? null,
       cacheBytes: segments.columnCapacityBytes / compute.workerCount,
     };
     try {

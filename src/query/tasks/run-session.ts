@@ -138,14 +138,15 @@ export class RunSession {
   ): WaitingJob<Int32Array> {
     const { op } = kernel;
     const run = this.batch.runs[position] as RunReader;
-    const { first, last, entryRanges } = this.#input.runs[position] as TaskRun;
+    const { first, last, entryRanges, isPurged } = this.#input.runs[position] as TaskRun;
+    const deletedFilter = isPurged ? null : this.#input.deletedFilter;
     const parts = yield* this.#listParts(kernel, run);
     const runMark = op.markScratch();
     const deferred = new EntrySet(kernel, run);
     const selections: PartSelection[] = [];
     for (const part of parts) {
       const mark = op.markScratch();
-      const selection = yield* this.#selectPart(part, bounds, collector, deferred);
+      const selection = yield* this.#selectPart(part, bounds, collector, { deferred, deletedFilter });
       if (selection === null) op.releaseScratch(mark);
       else selections.push(selection);
       yield;
@@ -184,7 +185,7 @@ export class RunSession {
     part: RunPart,
     bounds: StepBounds,
     collector: PartCollector<unknown>,
-    deferred: EntrySet,
+    { deferred, deletedFilter }: { readonly deferred: EntrySet; readonly deletedFilter: Uint8Array | null },
   ): WaitingJob<PartSelection | null> {
     if (part.isOutside(bounds)) return null;
     if (this.#diverted !== null) {
@@ -195,7 +196,6 @@ export class RunSession {
     if (verdicts === 'no') return null;
     yield* deferred.add(part, selectUndecided(part, verdicts));
     const mask = toMask(part, verdicts);
-    const { deletedFilter } = this.#input;
     // This ignores tenants. The scan of a deferred block is exact.
     if (deletedFilter !== null)
       yield* deferred.add(part, yield* selectDeletedTraces(part, mask, deletedFilter, this.#host));

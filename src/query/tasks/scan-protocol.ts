@@ -110,6 +110,8 @@ export type ScanTask<Params, Output> = Task<ScanInput<Params>, ScanOutcome<Outpu
 export interface TaskRun extends SegmentIdentity {
   /** The entries to scan, as offsets from the first one of the run. */
   readonly entryRanges: readonly (readonly [start: number, end: number])[];
+  /** Whether the run is known to have no deleted trace. */
+  readonly isPurged: boolean;
 }
 
 export interface RunInput<Params> extends Pick<
@@ -117,7 +119,7 @@ export interface RunInput<Params> extends Pick<
   'spec' | 'diversion' | 'params' | 'tombstoneIndex' | 'cacheBytes'
 > {
   readonly runs: readonly TaskRun[];
-  /** Has a bit set for the fingerprint of each deleted trace. Null if the runs are known to have none. */
+  /** Has a bit set for the fingerprint of each deleted trace. Only the runs that are not purged need it. */
   readonly deletedFilter: Uint8Array | null;
 }
 

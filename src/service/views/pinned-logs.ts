@@ -10,6 +10,7 @@ import { NotInLogError } from '../../store/log/block-log.ts';
 import { raftLogName } from '../../store/segments/segment-cache.ts';
 import { CorruptEntryError } from '../../store/storage-errors.ts';
 import type { ReadContext } from './consistency.ts';
+import { PurgedRunFinder } from './purged-runs.ts';
 import type { ReadResources } from '../read-resources.ts';
 import { isWithinEnds, type PinnedLogs, type ReadSnapshot } from './read-snapshot.ts';
 import { createMarkDeadline, createRaftDuplicateReader } from './view-duplicates.ts';
@@ -141,7 +142,7 @@ function pinRaftLog(
 ): Omit<PinnedLog, 'readDuplicates'> {
   const pin = log.pin();
   onPin(() => pin.release(), 'raft');
-  const arePurged = (): boolean => group.purger.state.cleanTo >= filteredLog.tombstoneIndex;
+  const purgedRuns = new PurgedRunFinder(group, filteredLog);
   return {
     name: raftLogName,
     segments,
@@ -161,13 +162,13 @@ function pinRaftLog(
     packs: {
       find: (index) => packs.catalog.find(index),
       open: (index) => filteredLog.openPack(index, { limiter }),
-      isPurged: (range) => arePurged() && packs.catalog.find(range.first) === range,
+      isPurged: (range) => purgedRuns.isLogPurged && packs.catalog.find(range.first) === range,
       readWithDeleted: (range) => limiter(() => filteredLog.readPackWithDeleted(range)),
       readIndexParts: (ranges, parts) => packs.readIndexParts(ranges, parts, limiter),
       runs: {
         list: (first, last) => packs.runs.list(first, last),
         has: (run) => packs.runs.has(run),
-        arePurged,
+        isPurged: (run) => purgedRuns.isPurged(run),
         read: (run, chunks) => packs.runs.read(run, chunks, limiter),
       },
     },

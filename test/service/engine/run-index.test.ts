@@ -5,6 +5,8 @@ import { minuteMs, nsPerMinute } from '../../../src/common/units.ts';
 import type { ReadAccess } from '../../../src/otlp/services.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { RunSession } from '../../../src/query/tasks/run-session.ts';
+import { RunPart } from '../../../src/query/vector/run-part.ts';
+import type { LogGroup } from '../../../src/replication/log-group.ts';
 import { DuplicateMarker } from '../../../src/replication/maintenance/duplicate-marker.ts';
 import { RunIndexer } from '../../../src/replication/maintenance/run-indexer.ts';
 import { measureSpans } from '../../../src/service/measure-spans.ts';
@@ -208,6 +210,22 @@ test('a cached result survives neither a deletion nor its purge, after which no 
     expect(readRecord.mock.calls.filter(([{ first }]) => first > 12 && first < traceCount)).toEqual([]);
     readRecord.mockRestore();
   }
+});
+
+test('until a deletion is purged, a scan reads the trace IDs only of the run that has the deleted trace', async () => {
+  const { cluster, node, sumCents, select } = await launch();
+  const { purger } = cluster.getRaftNode(node).group as LogGroup;
+  const resumePurge = await cluster.scheduler.complete(purger.pause());
+  onTestFinished(resumePurge);
+  const deletion = await cluster.deleteTraces(node, [toTraceId(15)]);
+  await cluster.runFor(5_000);
+  const readTraces = vi.spyOn(RunPart.prototype, 'readTraces');
+  onTestFinished(() => readTraces.mockRestore());
+  expect(await sumCents()).toBe(allCents - 2 ** 15);
+  expect(cluster.isPurged(node, deletion)).toBe(false);
+  expect(select.mock.calls.length).toBeGreaterThan(2);
+  // A run has one part for each of the two services.
+  expect(new Set(readTraces.mock.contexts).size).toBeOneOf([1, 2]);
 });
 
 test('a cached result does not survive a trim, even while the run remains', async () => {
