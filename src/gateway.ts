@@ -17,6 +17,7 @@ import type { Warn } from './config/settings.ts';
 import { parseCellsFile } from './config/cells-file.ts';
 import type { GatewayConfig } from './config/gateway-flags.ts';
 import { QuorateError } from './common/errors.ts';
+import { limits as fixedLimits } from './common/limits.ts';
 import type { Cell } from './gateway/cell.ts';
 import { CellAdmission } from './gateway/cell-admission.ts';
 import { CellPool } from './gateway/cells.ts';
@@ -41,6 +42,7 @@ import { openCertificates } from './api/auth/node-certificates.ts';
 import { type Address, formatAddress } from './platform/pipe.ts';
 import { realCodec as codec } from './platform/real/codec.ts';
 import { realClock as clock } from './platform/real/clock.ts';
+import { DnsCache } from './platform/real/dns-cache.ts';
 import { openRealExecutor } from './platform/real/executor.ts';
 import { realRandom as random } from './platform/real/random.ts';
 
@@ -54,7 +56,11 @@ export interface RunningGateway {
 }
 
 /** If startup fails, rejects with an error whose message is meant for the operator. */
-export async function startGateway(config: GatewayConfig, logger: Logger): Promise<RunningGateway> {
+export async function startGateway(
+  config: GatewayConfig,
+  logger: Logger,
+  dnsCache = new DnsCache(),
+): Promise<RunningGateway> {
   const { nodeCredentials, limits } = config;
   const metrics = new ServerMetrics();
   const warnings = new ClientWarnings({ clock, logger });
@@ -66,11 +72,13 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
   const watchedFiles: Pick<WatchedFile, 'startWatching' | 'reload' | 'close'>[] = [...certificateFiles, ...auth.files];
   const executor = openRealExecutor();
   const json = new JsonCodec({ clock, executor, logger });
+  const lookup = dnsCache.createLookup(fixedLimits.gatewayDnsMs);
   const cells = new CellPool(config.members === null ? [] : [{ name: '', state: 'write', urls: config.members }], {
     clock,
     logger,
     random,
     nodeCredentials,
+    lookup,
   });
   const admission =
     config.cells === null
@@ -90,7 +98,7 @@ export async function startGateway(config: GatewayConfig, logger: Logger): Promi
   const router =
     config.cells === null ? null : new TraceRouter({ clock, executor, metrics, limits, cells, policy: config.routing });
   const sender = new ExportSender({ clock, token, cells, ...(router && { router }) });
-  const signalProxy = new SignalProxy(config.signalForwarding, { storesLogs: config.logs !== 'off' });
+  const signalProxy = new SignalProxy(config.signalForwarding, { storesLogs: config.logs !== 'off', lookup });
   const logSender =
     config.logs === 'off'
       ? null

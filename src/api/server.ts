@@ -18,6 +18,7 @@ import { assertRouteHasRole } from './auth/authorizer.ts';
 import { hasProtobufContentType, otlpHttpRoutes, sendOtlpError, tryFastPathExport } from './otlp/otlp-http.ts';
 import { runInSpan } from './self-traces/request-span.ts';
 import { requireTls } from './http/tls.ts';
+import { reportUploadProgress } from './http/upload-progress.ts';
 import { OriginPolicy } from './http/origin-policy.ts';
 import { checkRouteAccess } from './v1/route.ts';
 import { acceptsEventStream } from './query/event-stream.ts';
@@ -157,6 +158,7 @@ export async function createHttpServer(
     if (request.headers[strictTenantsHeader] !== undefined)
       response.setHeader(strictTenantsHeader, '1').setHeader(strictServicesHeader, '1');
     if (!tracker.admitRequest(request, response) || originPolicy.applyCors(request, response)) return;
+    reportUploadProgress(request, response, options.clock);
     // During shutdown, Fastify handles all requests, because it asks clients to close their connections.
     if (!isClosing && tryFastPathExport(request, response, options)) return;
     for (const listener of fastifyListeners) listener(request, response);

@@ -500,6 +500,12 @@ export const limits = {
   memberProbeMsMin: 250,
   /** Probe timeout. A member that exceeds it is marked down, and its pending requests go to another member. */
   memberAnswerMs: 1_000,
+  /** If a name lookup takes longer, a gateway connects to the last known addresses. */
+  gatewayDnsMs: 250,
+  /** After this many consecutive failed exports, or failed reads, a gateway prefers other members for them. */
+  memberFailuresMax: 3,
+  /** Interval at which a node reports to a gateway that an export is still arriving. Each report restarts the gateway's timeouts. */
+  uploadProgressMs: 250,
 
   /** Maximum number of spans whose keys an aggregation or export of the archive keeps at a time, to recognize copies. */
   archiveScanSpansMax: 2_000_000,

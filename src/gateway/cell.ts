@@ -7,7 +7,8 @@
  * receives their 503 with its Retry-After.
  *
  * The configured URLs determine which cluster this is. An advertised address can lead to another cluster from where the
- * gateway runs, so it is used only while it reports the same cluster ID.
+ * gateway runs, so it is used only while it reports the same cluster ID. A member with an outdated view of the cluster
+ * gets no requests, even if no other member is left.
  */
 import { busyHeader } from '../api/http/error-responses.ts';
 import type { CellConfig, CellState } from '../config/cells-file.ts';
@@ -16,7 +17,15 @@ import { limits } from '../common/limits.ts';
 import type { Random } from '../platform/random.ts';
 import { findClusterMismatch } from '../raft/cluster-id.ts';
 import { createArchiveUnreadableError, requireArchiveHeader } from '../service/archive/archive-lookup.ts';
-import { Member, type MemberResponse, type MemberOptions, type MemberRequest, type SocketResponse } from './member.ts';
+import { findNewestMembership, findOutdatedReason } from './cluster-view.ts';
+import {
+  Member,
+  type MemberStatus,
+  type MemberResponse,
+  type MemberOptions,
+  type MemberRequest,
+  type SocketResponse,
+} from './member.ts';
 import { RetryBudget } from './retry-budget.ts';
 
 export interface CellRequest extends MemberRequest {
@@ -92,6 +101,8 @@ export class Cell {
   readonly #members = new Map<string, Member>();
   /** The members that have reported this cell's cluster ID at some time. */
   readonly #verifiedMembers = new WeakSet<Member>();
+  /** The members that have been logged as outdated. */
+  readonly #reportedMembers = new WeakSet<Member>();
   #clusterIds: ReadonlySet<string> = new Set();
   #mayNeedWholeTraces = true;
 
@@ -119,6 +130,11 @@ export class Cell {
 
   /** The members that may receive requests, regardless of their current health. */
   get members(): readonly Member[] {
+    return this.knownMembers.filter(({ outdatedReason }) => outdatedReason === null);
+  }
+
+  /** Includes the outdated members. */
+  get knownMembers(): readonly Member[] {
     const allMembers = [...this.#members.values()].filter(
       (member) => this.#isConfigured(member) || this.#isInCluster(member),
     );
@@ -153,7 +169,7 @@ export class Cell {
 
   /** The time from which this gateway knows the routing history of every member. */
   get routingKnownFromMs(): number {
-    return Math.max(...this.members.map((member) => member.routingKnownFromMs));
+    return Math.max(...this.knownMembers.map((member) => member.routingKnownFromMs));
   }
 
   /** Whether any member has trace alert rules or per-service `--archive-keep` rules. True until one has reported. */
@@ -203,8 +219,15 @@ export class Cell {
     // Older nodes ignore the header, so enforce it here too, as far as the last probe allows.
     if (requireArchiveHeader in request.headers && member.lacksArchive) throw createArchiveUnreadableError();
     const assumesCp = request.kind === 'read' && !this.#isAp;
+    const { clock } = this.#options;
+    const startedMs = clock.monotonicMs();
+    const breaker = request.kind === 'mutation' ? null : member.breakers[request.kind];
+    breaker?.recordRequest();
     try {
       const response = await member.send(request, signal);
+      // Overload and the errors of a client say nothing about the member.
+      if (response.status < 400 || response.status === 404) breaker?.close();
+      else if (response.status >= 500 && response.headers[busyHeader] === undefined) breaker?.recordFailure();
       if (!assumesCp || response.headers['quorate-mode'] !== 'ap') return response;
       // The cluster has just switched modes. Later lookups query every member, but this one has skipped the others.
       const memberIds = member.status?.members.map(({ id }) => id) ?? this.members.map(getMemberId);
@@ -213,6 +236,9 @@ export class Cell {
         memberIds.filter((id) => id !== getMemberId(member)),
       );
     } catch (error) {
+      // An export is aborted at its deadline, or once another cell has stored it.
+      const isOverdue = request.kind === 'export' && clock.monotonicMs() - startedMs >= limits.cellPatienceMs;
+      if (signal?.aborted === true ? isOverdue : !(error instanceof QuorateError)) breaker?.recordFailure();
       signal?.throwIfAborted();
       if (error instanceof QuorateError) throw error;
       return null;
@@ -292,7 +318,11 @@ export class Cell {
     const reachableMembers = untriedMembers.filter(({ isDown }) => !isDown);
     const candidates =
       [preferredMembers, eligibleMembers, reachableMembers].find(({ length }) => length > 0) ?? untriedMembers;
-    return pickLessBusy(candidates, this.#options.random);
+    // A mutation cannot be retried, so it is never used as a trial.
+    const workingMembers = candidates.filter(({ breakers }) =>
+      kind === 'mutation' ? !breakers.export.isOpen && !breakers.read.isOpen : breakers[kind].allowsRequest,
+    );
+    return pickLessBusy(workingMembers.length > 0 ? workingMembers : candidates, this.#options.random);
   }
 
   #addMember(url: string): void {
@@ -302,6 +332,7 @@ export class Cell {
       hasHealthyPeer: (probedMember) => this.members.some((peer) => peer !== probedMember && !peer.isDown),
       onStatus: (updatedMember) => {
         this.#updateClusterIds(updatedMember);
+        this.#markOutdatedMembers(updatedMember);
         if (this.#isInCluster(updatedMember)) {
           this.#verifiedMembers.add(updatedMember);
           this.#syncMembership(updatedMember);
@@ -346,6 +377,30 @@ export class Cell {
     return this.#verifiedMembers.has(member) && [...this.#clusterIds].every(isSuperseded);
   }
 
+  /** The latest statuses of the addresses that lead to this cell. */
+  get #statuses(): readonly MemberStatus[] {
+    return this.knownMembers.flatMap(({ status }) => status ?? []);
+  }
+
+  #markOutdatedMembers(updatedMember: Member): void {
+    const statuses = this.#statuses;
+    for (const member of this.#members.values()) {
+      // Without a status, the member cannot show that it has caught up.
+      if (member.status === null) continue;
+      const reason = findOutdatedReason(member.status, statuses);
+      const wasOutdated = member.outdatedReason !== null;
+      member.outdatedReason = reason;
+      // Its status may only predate the change.
+      if (reason !== null && !wasOutdated && member !== updatedMember) member.probeSoon();
+    }
+    const { url, outdatedReason: reason } = updatedMember;
+    if (reason === null) this.#reportedMembers.delete(updatedMember);
+    else if (!this.#reportedMembers.has(updatedMember)) {
+      this.#reportedMembers.add(updatedMember);
+      this.#options.logger.warn({ member: url, reason }, 'member is outdated; routing requests to other members');
+    }
+  }
+
   /** Throws if another cell is the same cluster. The error is retryable, so that exporters keep their spans. */
   #requireDistinctCluster(): void {
     if (this.duplicateCellName === null) return;
@@ -355,9 +410,10 @@ export class Cell {
     );
   }
 
-  /** Adds and removes members according to the membership that a ready member reports. */
-  #syncMembership({ status }: Member): void {
-    if (status?.ready !== true) return;
+  /** Adds and removes members according to the newest membership that a ready member reports. */
+  #syncMembership({ status, outdatedReason }: Member): void {
+    if (status?.ready !== true || outdatedReason !== null) return;
+    if (findNewestMembership(status, this.#statuses) !== status) return;
     const urls = new Set(status.members.flatMap(({ http: httpUrl }) => (httpUrl === null ? [] : [httpUrl])));
     for (const url of urls) if (!this.#members.has(url)) this.#addMember(url);
     for (const [url, member] of this.#members) {

@@ -3,14 +3,14 @@
  * cells, and trace-router.ts selects the cells for exports (docs/cells.md).
  *
  * Whole exports are hedged: if a cell fails, is full or is slow, the export is also sent to another cell. If both store
- * it, reads deduplicate its spans.
+ * it, reads deduplicate its spans. A cell is not slow while the export is still arriving there.
  */
 import { busyHeader } from '../api/http/error-responses.ts';
 import { failoverHeader } from '../api/auth/authorizer.ts';
 import type { CellConfig } from '../config/cells-file.ts';
 import { limits } from '../common/limits.ts';
 import { RoutingHistory } from '../common/routing-history.ts';
-import { Sleeper } from '../platform/timers.ts';
+import { raceWithIdleTimer } from '../platform/timers.ts';
 import { Cell, type CellOptions, type CellRequest, pickLessBusy } from './cell.ts';
 import type { MemberResponse } from './member.ts';
 
@@ -95,8 +95,16 @@ export class CellPool {
     firstCell: Pick<Cell, 'request'> = this.#pickCell(null),
   ): Promise<MemberResponse> {
     if (this.writable.length === 1) return firstCell.request(request);
-    const primary = tryRequest(firstCell, request);
-    const earlyResult = await Promise.race([primary, new Sleeper(this.#options.clock).sleep(limits.cellPatienceMs)]);
+    const { result: primary, resultOrIdle } = raceWithIdleTimer(this.#options.clock, limits.cellPatienceMs, (refresh) =>
+      tryRequest(firstCell, {
+        ...request,
+        onProgress: () => {
+          refresh();
+          request.onProgress?.();
+        },
+      }),
+    );
+    const earlyResult = await resultOrIdle;
     if (earlyResult !== undefined && isFinal(earlyResult)) return unwrapAttempt(earlyResult);
     request.signal?.throwIfAborted();
     // The first cell may store the export too, so flag the second request: its spans could be counted in both cells.

@@ -21,11 +21,12 @@ import { isRetryable } from './upstream-errors.ts';
 export interface ExportBatcherOptions {
   readonly clock: Clock;
   /** Sends one request to a member, and resolves with its acknowledgement. */
-  readonly send: (request: Uint8Array) => Promise<Acknowledgement>;
+  readonly send: (request: Uint8Array, onProgress?: () => void) => Promise<Acknowledgement>;
 }
 
 interface QueuedExport {
   readonly request: Uint8Array;
+  readonly onProgress: (() => void) | undefined;
   readonly resolve: (acknowledgement: Promise<Acknowledgement>) => void;
 }
 
@@ -52,17 +53,17 @@ export class ExportBatcher {
    * Sends an export, possibly as part of a batch. The result is the same as if `send` had been called for this export
    * alone.
    */
-  async write(request: Uint8Array): Promise<Acknowledgement> {
+  async write(request: Uint8Array, onProgress?: () => void): Promise<Acknowledgement> {
     const { clock, send } = this.#options;
     if (
       request.length >= limits.smallWriteBytes ||
       clock.monotonicMs() < this.#batchingDisabledUntilMs ||
       !canBatch(request)
     )
-      return send(request);
+      return send(request, onProgress);
     return new Promise((resolve) => {
       if (this.#queue.length === 0) this.#flushDeadlineMs = clock.monotonicMs() + limits.exportBatchDelayMsMax;
-      this.#queue.push({ request, resolve });
+      this.#queue.push({ request, onProgress, resolve });
       this.#queuedBytes += request.length;
       this.#delayEstimator.recordArrival();
       this.#scheduleFlush();
@@ -87,11 +88,14 @@ export class ExportBatcher {
     this.#inFlightBatchCount += 1;
     const { clock, send } = this.#options;
     const requests = batch.map(({ request }) => request);
-    const response = send(requests.length === 1 ? (requests[0] as Uint8Array) : Buffer.concat(requests));
+    const response = send(requests.length === 1 ? (requests[0] as Uint8Array) : Buffer.concat(requests), () => {
+      for (const { onProgress } of batch) onProgress?.();
+    });
     // A retryable error can be returned to every client in the batch.
     const canShareResponse = (await response.then(isFullSuccess, isRetryable)) || batch.length === 1;
     if (!canShareResponse) this.#batchingDisabledUntilMs = clock.monotonicMs() + limits.unbatchedPeriodMs;
-    for (const { request, resolve } of batch) resolve(canShareResponse ? response : send(request));
+    for (const { request, onProgress, resolve } of batch)
+      resolve(canShareResponse ? response : send(request, onProgress));
     this.#inFlightBatchCount -= 1;
     this.#delayEstimator.recordAcknowledged(batch.length);
     this.#scheduleFlush();

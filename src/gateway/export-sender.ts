@@ -11,6 +11,7 @@ import { routingHeader } from '../common/routing-history.ts';
 import type { Signal } from '../otlp/constants.ts';
 import { getContentType, decodeExportResponse } from '../otlp/responses.ts';
 import type { Clock } from '../platform/clock.ts';
+import { IdleTimer } from '../platform/timers.ts';
 import type { CellPool } from './cells.ts';
 import { getUpstreamCredentials } from './credentials.ts';
 import { ExportBatcher } from './export-batcher.ts';
@@ -21,6 +22,12 @@ import type { RoutedCell, TraceRouter } from './trace-router.ts';
 export type Destination = Pick<CellPool, 'request'>;
 
 type ForwardedClient = Pick<ExportingClient, 'authorization' | 'accessHeaders'>;
+
+interface OutgoingExport {
+  readonly signal: Signal;
+  readonly request: Uint8Array;
+  readonly onProgress: (() => void) | undefined;
+}
 
 export interface ExportSenderOptions {
   readonly clock: Clock;
@@ -46,8 +53,8 @@ export class ExportSender {
   async write(request: Uint8Array, client: ExportingClient): Promise<Acknowledgement> {
     const { cells, router } = this.#options;
     if (router === undefined) return this.#getBatcher(cells, client, false).write(request);
-    const acknowledgement = await router.write(request, (part, cell, isFailover) =>
-      this.#getBatcher(cell, client, isFailover).write(part),
+    const acknowledgement = await router.write(request, (part, cell, isFailover, onProgress) =>
+      this.#getBatcher(cell, client, isFailover).write(part, onProgress),
     );
     if (acknowledgement !== null) return acknowledgement;
     const { cell, isFailover } = router.placeExport(request);
@@ -57,8 +64,13 @@ export class ExportSender {
   }
 
   /** Sends an ExportLogsServiceRequest. Logs are not batched, because nodes usually accept only part of an export. */
-  sendLogs(destination: Destination, logs: Uint8Array, client: ExportingClient): Promise<Acknowledgement> {
-    return this.#send(destination, { signal: 'logs', request: logs }, client, false);
+  sendLogs(
+    destination: Destination,
+    logs: Uint8Array,
+    client: ExportingClient,
+    onProgress?: () => void,
+  ): Promise<Acknowledgement> {
+    return this.#send(destination, { signal: 'logs', request: logs, onProgress }, client, false);
   }
 
   #getBatcher(
@@ -74,8 +86,13 @@ export class ExportSender {
       if (batchers.size >= limits.exportBatchersMax) batchers.clear();
       batcher = new ExportBatcher({
         clock: this.#options.clock,
-        send: (batch) =>
-          this.#send(destination, { signal: 'traces', request: batch }, { authorization, accessHeaders }, isFailover),
+        send: (batch, onProgress) =>
+          this.#send(
+            destination,
+            { signal: 'traces', request: batch, onProgress },
+            { authorization, accessHeaders },
+            isFailover,
+          ),
       });
       this.#batchers.set(destination, batchers.set(key, batcher));
     }
@@ -84,14 +101,14 @@ export class ExportSender {
 
   async #send(
     destination: Destination,
-    { signal, request }: { readonly signal: Signal; readonly request: Uint8Array },
+    { signal, request, onProgress }: OutgoingExport,
     { authorization, accessHeaders }: ForwardedClient,
     isFailover: boolean,
   ): Promise<Acknowledgement> {
     const { clock, router, token } = this.#options;
     const controller = new AbortController();
-    // A member responds within the write deadline. The margin allows for network delay.
-    const cancelTimeout = clock.after(limits.writeDeadlineMs + limits.grpcDeadlineMarginMs, () =>
+    // A member responds within the write deadline once it has the whole export. The margin allows for network delay.
+    const deadline = new IdleTimer(clock, limits.writeDeadlineMs + limits.grpcDeadlineMarginMs, () =>
       controller.abort(createTimeoutError(signal)),
     );
     // Omit the client's service restrictions, which apply only to reads.
@@ -109,6 +126,10 @@ export class ExportSender {
         },
         body: request,
         signal: controller.signal,
+        onProgress: () => {
+          deadline.refresh();
+          onProgress?.();
+        },
       });
       const body = await buffer(response.body).catch(() => {
         controller.signal.throwIfAborted();
@@ -124,7 +145,7 @@ export class ExportSender {
       if (mode !== 'ap' && mode !== 'cp') throw createNotANodeError(signal);
       return { mode, ...decodeExportResponse(body) };
     } finally {
-      cancelTimeout();
+      deadline.cancel();
       // Abort any hedged request, because a slower cell may still be receiving the same export. One acknowledgement is
       // enough.
       controller.abort();

@@ -30,7 +30,8 @@ function registerCellMetrics(cells: CellPool, { metrics }: Pick<ServerOptions, '
   const createMemberCollector = (getValue: (member: Cell['members'][number]) => number) => {
     const lastValues: Record<string, number> = {};
     return () => {
-      for (const member of cells.all.flatMap(({ members }) => members)) lastValues[member.url] = getValue(member);
+      for (const member of cells.all.flatMap(({ knownMembers }) => knownMembers))
+        lastValues[member.url] = getValue(member);
       return lastValues;
     };
   };
@@ -39,6 +40,14 @@ function registerCellMetrics(cells: CellPool, { metrics }: Pick<ServerOptions, '
     'quorate_gateway_member_answers',
     '1 if the member is responding to this gateway, 0 if requests are being routed to other members.',
     createMemberCollector(({ isDown }) => (isDown ? 0 : 1)),
+  );
+  metrics.registerLabeledGauge(
+    'member',
+    'quorate_gateway_member_avoided',
+    '1 while this gateway avoids the member because it keeps failing requests, was removed, or has missed a mode switch.',
+    createMemberCollector(({ outdatedReason, breakers }) =>
+      Number(outdatedReason !== null || breakers.export.isOpen || breakers.read.isOpen),
+    ),
   );
   metrics.registerLabeledGauge(
     'member',

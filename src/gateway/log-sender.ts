@@ -69,10 +69,14 @@ export class LogSender {
       return sender.sendLogs(defaultDestination, logs, client);
 
     let unreportedCount = unselected.tracedCount;
-    const sendPart = async (part: Uint8Array, destination: Destination): Promise<Acknowledgement> => {
+    const sendPart = async (
+      part: Uint8Array,
+      destination: Destination,
+      onProgress?: () => void,
+    ): Promise<Acknowledgement> => {
       const accessHeaders = { ...client.accessHeaders, [droppedRecordsHeader]: String(unreportedCount) };
       unreportedCount = 0;
-      const acknowledgement = await sender.sendLogs(destination, part, { ...client, accessHeaders });
+      const acknowledgement = await sender.sendLogs(destination, part, { ...client, accessHeaders }, onProgress);
       // Record positions in the node's message refer to this part, not to the client's export, so remove them.
       return { ...acknowledgement, message: acknowledgement.message.replaceAll(/\blog record \d+/g, 'a log record') };
     };
@@ -81,7 +85,11 @@ export class LogSender {
     const acknowledgement =
       router === null || rows.length === 0
         ? await sendPart(await runExportJob(executor, request, extractSpans(request, walked, rows)), defaultDestination)
-        : await router.route(request, { ...walked, rejected: { ...walked.rejected, count: omittedCount } }, sendPart);
+        : await router.route(
+            request,
+            { ...walked, rejected: { ...walked.rejected, count: omittedCount } },
+            (part, cell, _isFailover, onProgress) => sendPart(part, cell, onProgress),
+          );
     metrics.countLogRecords(0, new Map([...countsByReason, ['not-selected', unselected.count]]));
     const messages = [firstMessage, acknowledgement.message, unselected.firstMessage];
     return {

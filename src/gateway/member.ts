@@ -4,13 +4,16 @@
  * The gateway probes each member every few seconds, and immediately when a request fails or stalls. Only probes decide
  * health, so one broken connection does not mark a member as down, and client requests are never used as probes. A
  * member that fails a probe is down, and is probed again with exponential backoff from 1 s. A member that reports a
- * lost quorum is not down, because it is working correctly.
+ * lost quorum is not down, because it is working correctly. A member that passes its probes but fails requests is
+ * tracked by circuit breakers.
  */
 import type { IncomingHttpHeaders } from 'node:http';
+import type { LookupFunction } from 'node:net';
 import type { Duplex, Readable } from 'node:stream';
 import { Pool } from 'undici';
 import { Backoff } from '../platform/backoff.ts';
 import { busyHeader } from '../api/http/error-responses.ts';
+import { uploadProgressHeaders } from '../api/http/upload-progress.ts';
 import { gatewayHeader } from '../api/auth/authorizer.ts';
 import { createServicesMismatchError, strictServicesHeader } from '../api/auth/strict-services.ts';
 import { cellQueryHeader, isLongQueryUrl } from '../api/query/cell-stream.ts';
@@ -22,6 +25,7 @@ import { defaultTenant, implicitTenantValue, strictTenantsHeader, tenantHeader }
 import type { Clock } from '../platform/clock.ts';
 import type { ConflictSetting } from '../common/safety-policy.ts';
 import type { ApiResponse } from '../api/v1/client-types.ts';
+import { CircuitBreaker } from './circuit-breaker.ts';
 
 /** The credentials and TLS settings for connecting to a member. */
 export interface MemberCredentials {
@@ -35,6 +39,8 @@ export interface MemberOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly nodeCredentials: MemberCredentials;
+  /** Resolves host names. Defaults to the system's resolver. */
+  readonly lookup?: LookupFunction;
   /** True if the operator configured this address. A discovered address may be reachable only within the cluster. */
   readonly isConfigured: boolean;
   /** Whether another member is up, and could take over the requests that are waiting for this one. */
@@ -52,7 +58,12 @@ export interface MemberOptions {
 export interface MemberStatus
   extends
     Pick<ApiResponse<'getClusterStatus'>, 'id' | 'clusterId' | 'mode' | 'role' | 'ready' | 'members'>,
-    Partial<Pick<ApiResponse<'getClusterStatus'>, 'policy' | 'alertRules' | 'archive'>> {
+    Partial<
+      Pick<
+        ApiResponse<'getClusterStatus'>,
+        'policy' | 'alertRules' | 'archive' | 'modeEpoch' | 'configurationIndex' | 'commitIndex'
+      >
+    > {
   readonly disk: ApiResponse<'getClusterStatus'>['disk'] | null;
 }
 
@@ -62,6 +73,8 @@ export interface MemberRequest {
   readonly path: string;
   readonly headers: Readonly<Record<string, string | string[]>>;
   readonly body: Uint8Array | null;
+  /** Called whenever the member reports that the body is still arriving. Nodes up to 1.1.0 never do. */
+  readonly onProgress?: () => void;
 }
 
 /** A response whose headers have arrived. The caller must consume or destroy the body. */
@@ -96,6 +109,10 @@ export class Member {
   routingKnownFromMs = Infinity;
   /** Number of requests whose response has not finished. */
   inFlightCount = 0;
+  /** Why the other members' view of the cluster excludes this member (cluster-view.ts), or null if it does not. */
+  outdatedReason: string | null = null;
+  /** A member with a stalled disk can fail one kind of request, and still serve the other. */
+  readonly breakers: Readonly<Record<'export' | 'read', CircuitBreaker>>;
   readonly #options: MemberOptions;
   #pools: Pools;
   /** Number of open event streams and WebSockets. */
@@ -110,6 +127,8 @@ export class Member {
   #lastProbe = Promise.resolve();
   readonly #probeBackoff = new Backoff(limits.memberBackoffMsMin, limits.memberBackoffMsMax);
   #lastProbeAtMs = -Infinity;
+  /** Whether the member has reported the progress of an upload since the current probe started. */
+  #hasReportedProgress = false;
   #isProbing = false;
   #isClosed = false;
   #cancelProbeTimer: () => void = () => undefined;
@@ -118,6 +137,11 @@ export class Member {
     this.url = url;
     this.#options = options;
     this.#pools = this.#createPools();
+    const createBreaker = (kind: string): CircuitBreaker =>
+      new CircuitBreaker(options.clock, () =>
+        options.logger.warn({ member: url, kind }, 'member keeps failing requests; preferring other members'),
+      );
+    this.breakers = { export: createBreaker('export'), read: createBreaker('read') };
   }
 
   get hasResponded(): boolean {
@@ -160,7 +184,7 @@ export class Member {
    * down in the meantime.
    */
   async send(request: MemberRequest, signal: AbortSignal | null): Promise<MemberResponse> {
-    const { method, path, headers, body } = request;
+    const { method, path, headers, body, onProgress } = request;
     if (needsTenantSupport(headers) && !this.#supportsTenants) await this.#requireTenantSupport();
     if (strictServicesHeader in headers && !this.#supportsStrictServices) await this.#requireAuthentication(signal);
     const release = isStreaming(request) ? this.#acquireStreamSlot() : () => undefined;
@@ -171,9 +195,13 @@ export class Member {
       const pendingResponse = pool.request({
         method,
         path,
-        headers: { ...headers, [gatewayHeader]: '1' },
+        headers: { ...headers, [gatewayHeader]: '1', ...(onProgress && uploadProgressHeaders) },
         body,
         signal,
+        onInfo: () => {
+          this.#hasReportedProgress = true;
+          onProgress?.();
+        },
       });
       const response = await raceWithAbort(pendingResponse, signal);
       response.body.once('close', () => {
@@ -184,6 +212,8 @@ export class Member {
       // error.
       response.body.on('error', () => undefined);
       this.mode = response.headers['quorate-mode']?.toString() ?? this.mode;
+      // The cluster has switched modes, and the new status may show that other members have missed the switch.
+      if (this.status !== null && this.status.mode !== this.mode) this.probeSoon();
       if (this.status === null) this.#mergeRoutingHistory(response.headers);
       if (response.statusCode === 503 && response.headers[busyHeader] === undefined) this.probeSoon();
       // This member is marked as down but has responded; it was picked because all members are down. Probe it now, or
@@ -284,6 +314,7 @@ export class Member {
   probe(): void {
     if (this.#isProbing || this.#isClosed) return;
     this.#isProbing = true;
+    this.#hasReportedProgress = false;
     this.#lastProbeAtMs = this.#options.clock.monotonicMs();
     this.#lastProbe = this.#runProbe().then((delayMs) => {
       this.#isProbing = false;
@@ -318,6 +349,7 @@ export class Member {
           { member: this.url },
           'member rejected the status request, so health checks and member discovery are limited: set --token-file to a token with the read role',
         );
+      const wasReady = this.isReady;
       this.#isDown = false;
       this.#hasResponded = true;
       this.#supportsTenants = headers[strictTenantsHeader] !== undefined;
@@ -326,14 +358,17 @@ export class Member {
       this.status = isDenied ? null : (JSON.parse(text) as MemberStatus);
       if (this.status !== null) this.lastClusterId = this.status.clusterId;
       this.mode = this.status?.mode ?? this.mode;
+      // The earlier failures had a known cause, such as a lost quorum, which has ended.
+      if (!wasReady && this.isReady) for (const breaker of Object.values(this.breakers)) breaker.close();
       this.#mergeRoutingHistory(headers);
       // A closed cell must not discover members, because nothing would close them.
       if (!this.#isClosed) onStatus(this);
       return limits.memberProbeMs;
     } catch (error) {
       // Fail the pending requests now, so that they are retried on another member. If this is the only member, it may
-      // just be busy, so wait for a second failed probe.
-      if (this.#isDown || this.#options.hasHealthyPeer(this)) this.#resetPools(toError(error));
+      // just be busy, so wait for a second failed probe. If an upload is progressing, the probe was only queued behind it.
+      if (!this.#hasReportedProgress && (this.#isDown || this.#options.hasHealthyPeer(this)))
+        this.#resetPools(toError(error));
       if (!this.#isDown) this.#markDown(toError(error));
       return this.#probeBackoff.nextDelayMs();
     } finally {
@@ -365,11 +400,13 @@ export class Member {
   }
 
   #createPools(): Pools {
-    const { ca, certificate } = this.#options.nodeCredentials;
+    const { lookup, nodeCredentials } = this.#options;
+    const { ca, certificate } = nodeCredentials;
     const connectOptions = {
       timeout: limits.memberAnswerMs,
       ...(ca === null ? {} : { ca: [ca].flat() }),
       ...certificate,
+      ...(lookup && { lookup }),
     };
     // Disable undici's timeouts, because the gateway enforces its own.
     const createPool = (connections: number): Pool =>

@@ -20,7 +20,7 @@ import {
   encodeRpcStatus,
 } from '../otlp/responses.ts';
 import { WireError } from '../otlp/wire.ts';
-import type { MemberResponse } from './member.ts';
+import type { MemberOptions, MemberResponse } from './member.ts';
 import { isTransientStatus, toEndpointError } from './upstream-errors.ts';
 
 /** The base URL of the OTLP endpoint for each signal, or null if the gateway does not forward that signal. */
@@ -30,6 +30,11 @@ export interface SignalTargets {
   /** Extra headers to add to each request, for example a tenant ID. */
   readonly headers?: { readonly metrics: HeaderMap; readonly logs: HeaderMap };
 }
+
+interface SignalProxyOptions extends Pick<MemberOptions, 'lookup'> {
+  readonly storesLogs?: boolean;
+}
+
 type HeaderMap = Readonly<Record<string, string>>;
 type ProxiedSignal = 'metrics' | 'logs';
 
@@ -37,17 +42,18 @@ type ProxiedSignal = 'metrics' | 'logs';
 const forwardedHeaderNames = ['content-type', 'content-encoding', 'content-length', 'user-agent', 'retry-after'];
 
 export class SignalProxy {
-  readonly #httpAgent = new Agent({
-    headersTimeout: limits.requestTimeoutMs,
-    connect: { timeout: limits.connectTimeoutMs },
-  });
+  readonly #httpAgent: Agent;
   readonly #targets: SignalTargets;
   /** The signals whose routes this proxy serves. */
   readonly #proxiedSignals: readonly ProxiedSignal[];
   /** Number of requests whose response has not finished. */
   #inFlightCount = 0;
 
-  constructor(targets: SignalTargets, { storesLogs = false } = {}) {
+  constructor(targets: SignalTargets, { storesLogs = false, lookup }: SignalProxyOptions = {}) {
+    this.#httpAgent = new Agent({
+      headersTimeout: limits.requestTimeoutMs,
+      connect: { timeout: limits.connectTimeoutMs, ...(lookup && { lookup }) },
+    });
     const signals: readonly ProxiedSignal[] = storesLogs ? ['metrics'] : ['metrics', 'logs'];
     this.#targets = targets;
     this.#proxiedSignals = signals.filter((signal) => targets[signal] !== null);

@@ -14,7 +14,7 @@ import { type WalkedExport, walkExport } from '../otlp/walk.ts';
 import { WireError } from '../otlp/wire.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Executor } from '../platform/executor.ts';
-import { Sleeper } from '../platform/timers.ts';
+import { raceWithIdleTimer } from '../platform/timers.ts';
 import { computeFingerprintAt, type Fingerprint } from '../store/blocks/fingerprint.ts';
 import { toDataView } from '../store/record.ts';
 import type { RoutingPolicy } from '../config/gateway-flags.ts';
@@ -32,8 +32,16 @@ export type RoutedCell = Pick<
   'name' | 'weight' | 'canAcceptSpans' | 'inFlightCount' | 'mayNeedWholeTraces' | 'routingKnownFromMs' | 'request'
 >;
 
-/** Sends an export to one cell. `isFailover` is true if another cell may have stored these spans. */
-export type SendPart = (part: Uint8Array, cell: RoutedCell, isFailover: boolean) => Promise<Acknowledgement>;
+/**
+ * Sends an export to one cell. `isFailover` is true if another cell may have stored these spans. `onProgress` is called
+ * while the export is still arriving.
+ */
+export type SendPart = (
+  part: Uint8Array,
+  cell: RoutedCell,
+  isFailover: boolean,
+  onProgress?: () => void,
+) => Promise<Acknowledgement>;
 
 export interface TraceRouterOptions {
   readonly clock: Clock;
@@ -198,17 +206,19 @@ export class TraceRouter {
     };
     if (!owner.canAcceptSpans && findAvailableCells().length > 0) return failOver(findAvailableCells());
 
-    const ownerAttempt = this.#send(delivery, owner, rows, delivery.hasMoved?.(owner, rows) === true);
-    if (otherCells.length === 0) return ownerAttempt;
-    const hedgeTimer = new Sleeper(this.#options.clock);
+    const hasMoved = delivery.hasMoved?.(owner, rows) === true;
+    if (otherCells.length === 0) return this.#send(delivery, owner, rows, hasMoved);
+    const { result: ownerAttempt, resultOrIdle } = raceWithIdleTimer(
+      this.#options.clock,
+      limits.cellPatienceMs,
+      (onProgress) => this.#send(delivery, owner, rows, hasMoved, onProgress),
+    );
     try {
-      const acknowledgement = await Promise.race([ownerAttempt, hedgeTimer.sleep(limits.cellPatienceMs)]);
+      const acknowledgement = await resultOrIdle;
       if (acknowledgement !== undefined) return acknowledgement;
     } catch (error) {
       // A rate-limited client gets no second quota in another cell.
       if (!isRetryable(error) || error.client !== null) throw error;
-    } finally {
-      hedgeTimer.wake();
     }
     // The first request is not canceled: if a slow owner stores the spans after all, the trace stays complete in that
     // cell.
@@ -221,13 +231,15 @@ export class TraceRouter {
     cell: RoutedCell,
     rows: readonly number[],
     isFailover: boolean,
+    onProgress?: () => void,
   ): Promise<Acknowledgement> {
     if (rows.length === walkedExport.spanCount && walkedExport.rejected.count === 0)
-      return send(request, cell, isFailover);
+      return send(request, cell, isFailover, onProgress);
     const acknowledgement = await send(
       await this.#runJob(request, extractSpans(request, walkedExport, rows)),
       cell,
       isFailover,
+      onProgress,
     );
     // The node numbers spans within its part, so translate that to their position in the client's export.
     const message = acknowledgement.message.replace(

@@ -54,3 +54,45 @@ export class Sleeper {
     this.#wake();
   }
 }
+
+/** Calls `onIdle` once, when `timeoutMs` have passed since its creation or the last `refresh`. */
+export class IdleTimer {
+  readonly #start: () => () => void;
+  /** Null once the timer has fired or been canceled. */
+  #cancel: (() => void) | null;
+
+  constructor(clock: Pick<Clock, 'after'>, timeoutMs: number, onIdle: () => void) {
+    this.#start = () =>
+      clock.after(timeoutMs, () => {
+        this.#cancel = null;
+        onIdle();
+      });
+    this.#cancel = this.#start();
+  }
+
+  readonly refresh = (): void => {
+    if (this.#cancel === null) return;
+    this.#cancel();
+    this.#cancel = this.#start();
+  };
+
+  cancel(): void {
+    this.#cancel?.();
+    this.#cancel = null;
+  }
+}
+
+/**
+ * Starts `work`. `result` settles as `work` does. `resultOrIdle` does too, unless `work` reports no progress for
+ * `timeoutMs`: then it resolves with undefined.
+ */
+export function raceWithIdleTimer<Result>(
+  clock: Pick<Clock, 'after'>,
+  timeoutMs: number,
+  work: (onProgress: () => void) => Promise<Result>,
+): { readonly result: Promise<Result>; readonly resultOrIdle: Promise<Result | undefined> } {
+  const idle = Promise.withResolvers<undefined>();
+  const timer = new IdleTimer(clock, timeoutMs, () => idle.resolve(undefined));
+  const result = work(timer.refresh);
+  return { result, resultOrIdle: Promise.race([result, idle.promise]).finally(() => timer.cancel()) };
+}

@@ -27,11 +27,13 @@ export class FakeMember {
   archive: { readonly holdsBack: boolean; readonly settings: object | null } | null = null;
   /** The member list that this member reports. */
   members: readonly { readonly id: string; readonly http: string }[] = [];
+  /** Overrides fields of the status. */
+  status: object = {};
   /** Handles every request except health probes. */
   onRequest: RequestHandler = respondOk;
   onProbe: RequestHandler = (_request, response) => {
     const { id, clusterId, mode, ready, role, members, archive } = this;
-    response.end(JSON.stringify({ id, clusterId, mode, ready, role, disk: null, members, archive }));
+    response.end(JSON.stringify({ id, clusterId, mode, ready, role, disk: null, members, archive, ...this.status }));
   };
   /** The number of requests received, excluding health probes. */
   requestCount = 0;

@@ -3,6 +3,7 @@ import type { GatewayConfig } from '../../src/config/gateway-flags.ts';
 import { type RunningGateway, startGateway } from '../../src/gateway.ts';
 import { limits } from '../../src/common/limits.ts';
 import type { Logger } from '../../src/common/logger.ts';
+import type { DnsCache } from '../../src/platform/real/dns-cache.ts';
 import { LeakDetector } from '../support/secrets.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { extendRequestDeadlines } from '../support/time-limits.ts';
@@ -19,7 +20,7 @@ export class TestGateway {
   }
 
   /** Starts the gateway, and resolves once it has reached a cluster member. */
-  static async start(config: Partial<GatewayConfig>, logger?: Logger): Promise<TestGateway> {
+  static async start(config: Partial<GatewayConfig>, logger?: Logger, dnsCache?: DnsCache): Promise<TestGateway> {
     extendRequestDeadlines();
     const leakDetector = new LeakDetector();
     const ephemeralAddress = { host: '127.0.0.1', port: 0 };
@@ -44,6 +45,7 @@ export class TestGateway {
         ...config,
       },
       logger ?? leakDetector.logger,
+      dnsCache,
     );
     const instance = new TestGateway(gateway, config.tls ? 'https' : 'http', leakDetector);
     await eventually('a member', async () => (await fetch(`${instance.url}/readyz`)).status === 200);

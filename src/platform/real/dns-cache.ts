@@ -1,5 +1,5 @@
 /**
- * Resolves the host names of peers. A cluster must survive a DNS outage, so the last known addresses are used as a
+ * Resolves the host names of a node's peers, and of a gateway's upstreams. A cluster must survive a DNS outage, so the last known addresses are used as a
  * fallback. Concurrent connection attempts share one query per name.
  */
 import type { LookupAddress } from 'node:dns';
