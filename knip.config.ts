@@ -79,6 +79,7 @@ const config: KnipConfig = {
     'script',
     'systemd-nspawn',
     'umount',
+    'unshare',
   ],
 };
 

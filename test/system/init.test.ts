@@ -1,5 +1,6 @@
 /** The commands that `quorate init` prints run three secured nodes and a backup. */
 import { execFile } from 'node:child_process';
+import { readFileSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
@@ -17,7 +18,7 @@ const application = `
   await provider.shutdown();`;
 
 test.runIf(process.platform === 'linux')(
-  'an SDK stores a span, which the CLI finds and the backup copies',
+  'an SDK stores a span, which the CLI finds and which a restore of the backup brings back',
   async () => {
     const directory = createTestDirectory('init');
     const [output, backup, basePort] = [
@@ -54,8 +55,29 @@ test.runIf(process.platform === 'linux')(
     expect(await run(search)).toContain('first payment');
     await expect(run(search.replace('&&', '&& unset QUORATE_TOKEN_FILE &&'))).rejects.toThrow('token');
 
-    await start(commands[3]).waitForOutput(/backup complete/);
+    const backupProcess = start(commands[3]);
+    await backupProcess.waitForOutput(/backup complete/);
     expect(await runCli(['backup', 'verify', backup])).toMatchObject({ code: 0 });
     expect(await run(status)).toContain(`in ${backup}`);
+
+    // The steps that `restore` prints, and that docs/deploy.md gives.
+    for (const child of [backupProcess, ...nodes]) child.process.kill('SIGKILL');
+    await Promise.all(nodes.map(({ exited }) => exited));
+    for (const id of ['n1', 'n2', 'n3']) rmSync(join(output, id, 'data'), { recursive: true });
+    const restored = await runCli(['restore', '--from', backup, '--data', join(output, 'n1/data')]);
+    const guide = readFileSync(join(import.meta.dirname, '../../docs/deploy.md'), 'utf8');
+    for (const step of ['and wait until it is ready', 'other nodes with empty data directories', 'cluster add ID'])
+      for (const text of [restored.stdout, guide]) expect(text).toContain(step);
+    const tryCommand = (command: string): Promise<string> =>
+      run(status.replace('cluster status', command)).catch(() => '');
+    start(commands[0]);
+    await eventually('the restored node', async () => (await tryCommand('ready')) !== '');
+    for (const command of commands.slice(1, 3)) start(command);
+    await eventually('three voters', async () => {
+      const text = await tryCommand('cluster status');
+      for (const [command] of text.matchAll(/cluster add n\d/g)) await tryCommand(command);
+      return text.match(/ ready +yes /g)?.length === 3;
+    });
+    expect(await run(search)).toContain('first payment');
   },
 );

@@ -21,6 +21,22 @@ export interface HostPlan {
   readonly backup: Environment | null;
 }
 
+export interface GatewayPlan {
+  /** All of them run the same settings. */
+  readonly hosts: readonly string[];
+  readonly url: string;
+  readonly environment: Environment;
+}
+
+export interface Deployment {
+  readonly hosts: readonly HostPlan[];
+  /** A cluster gets the settings of a gateway even without `--gateway`. Null for a single node without that flag. */
+  readonly gateway: GatewayPlan | null;
+  readonly sharedName: string | null;
+  /** The address in `sdk.env`. */
+  readonly applicationUrl: string;
+}
+
 /** Where systemd and containers find the files of a host. */
 export const installDirectory = '/etc/quorate';
 
@@ -29,16 +45,73 @@ const backupEveryMs = minuteMs;
 const restorableMs = 28 * dayMs;
 
 /** Throws ConfigError. */
-export function planDeployment(hostArguments: readonly string[], settings: InitSettings): HostPlan[] {
-  const hosts = parseHosts(hostArguments);
+export function planDeployment(hostArguments: readonly string[], settings: InitSettings): Deployment {
+  const hostNames = parseHosts(hostArguments);
   rejectContradictions(settings);
-  const { retention, archive, backup, 'base-port': basePort } = settings;
-  const ports = { grpc: basePort, http: basePort + 1, peer: basePort + 2, metrics: basePort + 3 };
+  const hosts = planHosts(hostNames, settings);
+  const gateway = planGateway(hosts, settings);
+  const sharedName = settings['shared-name'] === null ? null : parseHostName(settings['shared-name']);
+  const targets = settings.gateway === null || gateway === null ? hostNames : gateway.hosts;
+  if (sharedName === null && (settings.gateway?.length ?? 0) > 1)
+    throw new ConfigError('several --gateway hosts require --shared-name, because applications use one address.');
+  if (sharedName !== null && hostNames.length > 1 && hostNames.some((host) => hostsOverlap(host, sharedName)))
+    throw new ConfigError(`--shared-name ${sharedName} is the host of one node. Use a name that leads to all of them.`);
+  if (sharedName !== null && settings.gateway !== null && targets.some(isLoopback) && !hostNames.some(isLoopback))
+    throw new ConfigError('--shared-name cannot lead to a --gateway on a loopback address. Omit one of the flags.');
+  return { hosts, gateway, sharedName, applicationUrl: formatUrl(sharedName ?? targets[0] ?? '', settings) };
+}
+
+function getPorts({ 'base-port': basePort }: InitSettings) {
+  return { grpc: basePort, http: basePort + 1, peer: basePort + 2, metrics: basePort + 3 };
+}
+
+const formatUrl = (host: string, settings: InitSettings): string =>
+  `https://${formatAddress({ host, port: getPorts(settings).http })}`;
+
+/** The host that a server listens on, and the one at which its own machine reaches it. */
+const getLocalHosts = (host: string): { readonly listenHost: string; readonly localHost: string } =>
+  isLoopback(host) ? { listenHost: host, localHost: host } : { listenHost: allInterfaces, localHost: '127.0.0.1' };
+
+function planGateway(nodes: readonly HostPlan[], settings: InitSettings): GatewayPlan | null {
+  if (settings.gateway === null && nodes.length === 1) return null;
+  const isNodeHost = (host: string): boolean => nodes.some((node) => hostsOverlap(node.host, host));
+  const freeLoopback = [1, 2, 3, 4, 5, 6].map((last) => `127.0.0.${last}`).find((host) => !isNodeHost(host)) ?? '';
+  const hosts = settings.gateway?.map(parseHostName) ?? [freeLoopback];
+  const [firstHost = ''] = hosts;
+  const occupiedHost = hosts.find(isNodeHost);
+  if (occupiedHost !== undefined)
+    throw new ConfigError(
+      `--gateway ${occupiedHost} is the host of a node. The gateway needs the same ports, and must outlive the node: use another host.`,
+    );
+  if (hosts.length > 1 && hosts.some(isLoopback))
+    throw new ConfigError('a --gateway on a loopback address cannot be combined with other gateways.');
+  if (!isLoopback(firstHost) && nodes.some(({ host }) => isLoopback(host)))
+    throw new ConfigError(
+      `--gateway ${firstHost} cannot reach nodes on loopback addresses. Use 127.0.0.10, for example.`,
+    );
+  const { listenHost, localHost } = getLocalHosts(firstHost);
+  const ports = getPorts(settings);
+  const environment = toEnvironment({
+    members: nodes.map(({ url }) => url).join(','),
+    http: formatAddress({ host: listenHost, port: ports.http }),
+    grpc: formatAddress({ host: listenHost, port: ports.grpc }),
+    tls: `${installDirectory}/tls`,
+    auth: `${installDirectory}/auth.json`,
+    url: formatUrl(localHost, settings),
+    'ca-file': `${installDirectory}/tls/ca.crt`,
+    'token-file': `${installDirectory}/gateway.token`,
+  });
+  return { hosts, url: formatUrl(firstHost, settings), environment };
+}
+
+function planHosts(hosts: readonly string[], settings: InitSettings): HostPlan[] {
+  const { retention, archive, backup } = settings;
+  const ports = getPorts(settings);
   const members = hosts.map((host, position) => ({ id: `n${position + 1}`, host }));
   const cluster = members.map(({ id, host }) => `${id}=${formatAddress({ host, port: ports.peer })}`).join(',');
-  const getUrl = (host: string): string => `https://${formatAddress({ host, port: ports.http })}`;
+  const getUrl = (host: string): string => formatUrl(host, settings);
   return members.map(({ id, host }, position) => {
-    const [listenHost, localHost] = isLoopback(host) ? [host, host] : [allInterfaces, '127.0.0.1'];
+    const { listenHost, localHost } = getLocalHosts(host);
     // For the backup, the health check of a container, and the upgrade check of the Debian package.
     const connection = {
       url: getUrl(localHost),
@@ -65,6 +138,7 @@ export function planDeployment(hostArguments: readonly string[], settings: InitS
       'backup-keep': formatDurationFlag(getBackupKeepMs(settings)),
       metrics: formatAddress({ host: localHost, port: ports.metrics }),
       ...connection,
+      url: [localHost, ...hosts.filter((other) => other !== host)].map(getUrl).join(','),
     });
     const runsBackup = backup !== null && position === members.length - 1;
     return { id, host, url: getUrl(host), node, backup: runsBackup ? backupEnvironment : null };
@@ -79,15 +153,17 @@ const toEnvironment = (values: Readonly<Record<string, string | null>>): Environ
     Object.entries(values).flatMap(([name, value]) => (value === null ? [] : [[toVariableName(name), value]])),
   );
 
+function parseHostName(text: string): string {
+  const host = parseHost(text.toLowerCase().replace(/^\[(.*)\]$/, '$1'));
+  if (host instanceof InvalidValue) throw new ConfigError(`${JSON.stringify(text)} ${host.reason}.`);
+  // The name becomes part of certificates, environment files and printed commands.
+  if (isIP(host) === 0 && !/^(?![\d.]+$)[a-z\d][a-z\d._-]*(?<!\.)$/.test(host))
+    throw new ConfigError(`${JSON.stringify(text)} is not a valid host. Use a plain hostname or IP address.`);
+  return host;
+}
+
 function parseHosts(hostArguments: readonly string[]): string[] {
-  const hosts = hostArguments.flatMap(splitList).map((text) => {
-    const host = parseHost(text.toLowerCase().replace(/^\[(.*)\]$/, '$1'));
-    if (host instanceof InvalidValue) throw new ConfigError(`${JSON.stringify(text)} ${host.reason}.`);
-    // The name becomes part of certificates, environment files and printed commands.
-    if (isIP(host) === 0 && !/^(?![\d.]+$)[a-z\d][a-z\d._-]*(?<!\.)$/.test(host))
-      throw new ConfigError(`${JSON.stringify(text)} is not a valid host. Use a plain hostname or IP address.`);
-    return host;
-  });
+  const hosts = hostArguments.flatMap(splitList).map(parseHostName);
   const localHint = 'For three nodes on this machine, use 127.0.0.1 127.0.0.2 127.0.0.3.';
   if (![1, 3, 5].includes(hosts.length))
     throw new ConfigError(

@@ -1,23 +1,26 @@
 /** The script `start` in the directory of each host. It reads everything that differs from the files beside it. */
+import { toVariableName } from '../../config/settings.ts';
 import { installDirectory } from './deployment.ts';
+import { inputFileSettings } from './file-settings.ts';
 
 export const startScript = `#!/bin/sh
-# Starts the Quorate node whose settings are in this directory, and its backup if there is a backup.env.
+# Starts the Quorate node or gateway whose settings are in this directory, and its backup if there is a backup.env.
 set -eu
 usage() {
   cat >&2 <<END
 Usage: $0 systemd|docker [--update]
-       $0 node|backup
+       $0 node|gateway|backup
   systemd   installs the files in ${installDirectory}, and enables the services of the Debian package
   docker    installs the files in ${installDirectory}, and runs containers of the image \\$IMAGE (default: quorate)
   --update  replaces the files and the image of this node, and restarts it once the cluster can spare it
   node      runs the node in the foreground with the program \\$QUORATE (default: quorate), and keeps its data here
+  gateway   runs the gateway in the foreground
   backup    runs the backup in the foreground
 END
   exit 2
 }
 fail() { echo "$*" >&2; exit 1; }
-case $* in systemd | docker | node | backup | 'systemd --update' | 'docker --update') ;; *) usage ;; esac
+case $* in systemd | docker | node | gateway | backup | 'systemd --update' | 'docker --update') ;; *) usage ;; esac
 mode=$1 update=\${2:-} etc=${installDirectory} image=\${IMAGE:-quorate}
 here=$(cd "$(dirname "$0")" && pwd)
 
@@ -39,8 +42,8 @@ done
 archive=$(read_setting "$here/quorate.env" ARCHIVE)
 backup=$(read_setting "$here/backup.env" TO)
 case $(read_setting "$here/quorate.env" CLUSTER) in *,*) has_peers=yes ;; *) has_peers= ;; esac
-files='quorate.env auth.json admin.token tls/ca.crt tls/tls.crt tls/tls.key'
-[ -z "$backup" ] || files="$files backup.env"
+if [ -e "$here/gateway.token" ]; then role=gateway command=gateway token=gateway.token; else role=node command=start token=admin.token; fi
+case $mode in node | gateway) [ "$mode" = $role ] || fail "$here has the settings of a $role. Run: $0 $role" ;; esac
 
 run_here() {
   [ -e "$here/$1" ] || fail "$here has no $1: this host does not run the $mode."
@@ -56,11 +59,67 @@ END
   exec "\${QUORATE:-quorate}" "$@"
 }
 
-# Fails unless the files can be installed for a service whose user and group are $1 and $2.
+# Prints NAME=PATH for each setting in the file $1 that names a file to read, or anything in $etc.
+list_paths() {
+  case $1 in
+  *.env) read_file "$1" | grep -aE "^(${inputFileSettings.map(toVariableName).join('|')})=.|^[^=]*=$etc/" ;;
+  *) tr '\\r\\n' '  ' <"$1" | grep -aoE '"(${inputFileSettings.join('|')}|[a-zA-Z]+File)"[[:space:]]*:[[:space:]]*"[^"]+"' |
+    sed -E 's/^"([^"]*)"[^"]*"(.*)"$/\\1=\\2/' ;;
+  esac
+}
+
+# Adds the file $1 to $files, unless it is there already.
+add_file() {
+  case $1 in *[!A-Za-z0-9_./@+=-]*) fail "$here/$1 has a special character in its name. Nothing was changed." ;; esac
+  case " $files " in *" $1 "*) ;; *) files="$files $1" ;; esac
+}
+
+# Adds everything that the settings in the file $1 name to $files. Fails if the service, whose user and group are $2 and
+# $3, would not find one of them.
+add_named_files() {
+  while IFS== read -r name path; do
+    relative=\${path#"$etc"/}
+    case $mode:$name:$path in
+    *::) continue ;;
+    *:QUORATE_AUDIT:*) fail "$name is $path, but the service cannot write to $etc. Nothing was changed." ;;
+    *:*/../*) fail "$name is $path, which must not contain '..'. Nothing was changed." ;;
+    *:*:"$etc"/*) ;;
+    docker:* | *:*:[!/]* | *:/home/* | *:/root/* | *:/run/user/* | *:/tmp/* | *:/var/tmp/*)
+      fail "$name is $path, which the service cannot see. Move it to $here, and name it $etc/\${path##*/}. Nothing was changed." ;;
+    *)
+      if [ ! -e "$path" ]; then
+        # systemd may provide it to the running service, as it does with credentials.
+        echo "Warning: $name is $path, which does not exist." >&2
+      elif ! setpriv --reuid "$2" --regid "$3" --clear-groups test -r "$path"; then
+        fail "$name is $path, which the service cannot read. Nothing was changed."
+      fi
+      continue ;;
+    esac
+    if [ ! -e "$here/$relative" ]; then
+      [ -e "$path" ] || fail "$name is $path, but $here/$relative does not exist. Nothing was changed."
+      continue
+    fi
+    while read -r file; do
+      [ -z "$file" ] || add_file "\${file#./}"
+    done <<END
+$(cd "$here" && find -L "./\${relative%/}" -type f)
+END
+    case $name in QUORATE_CONFIG | QUORATE_OIDC | oidc) add_named_files "$here/$relative" "$2" "$3" ;; esac
+  done <<END
+$(list_paths "$1")
+END
+}
+
+# Sets $files. Fails unless they can be installed for a service whose user and group are $1 and $2.
 check_installation() {
   [ "$(id -u)" = 0 ] || fail "This command writes to $etc: run it as root."
+  files="$token auth.json tls/ca.crt tls/tls.crt tls/tls.key"
+  for settings in quorate.env \${backup:+backup.env}; do
+    add_file "$settings"
+    add_named_files "$here/$settings" "$1" "$2"
+  done
   is_same_node=
-  if cmp -s $etc/admin.token "$here/admin.token"; then is_same_node=yes; fi
+  if cmp -s $etc/$token "$here/$token"; then is_same_node=yes; fi
   for file in $files; do
     [ -e "$etc/$file" ] || continue
     if read_file "$here/$file" | cmp -s - "$etc/$file" || cmp -s "$etc/$file" "/usr/lib/quorate/$file"; then continue; fi
@@ -99,11 +158,27 @@ wait_until_started() {
     sleep 1
     if [ "$pid" = 0 ] || [ "$(print_pid)" != "$pid" ]; then
       print_log >&2
-      fail "The node exited with the log above. Correct the cause, and run: $0 $mode --update"
+      fail "The $role exited with the log above. Correct the cause, and run: $0 $mode --update"
     fi
     case $response in *'failed to connect'*) ;; *) return ;; esac
   done
-  fail "The node is running, but does not respond: $response"
+  fail "The $role is running, but does not respond: $response"
+}
+
+# Writes the standard input to the file $1, with the further arguments as options of install. The file is replaced by a
+# rename, so that a running node never reads half of it. The install of Ubuntu 26.04 cannot copy from a pipe.
+replace_file() {
+  target=$1 staged=$(mktemp)
+  shift
+  cat >"$staged"
+  install "$@" "$staged" "$target.new" || { rm -f "$staged"; exit 1; }
+  rm -f "$staged"
+  mv -f "$target.new" "$target"
+}
+
+# Creates the directory $1 and its parents, for the group $2.
+create_directory() {
+  if [ ! -d "$1" ]; then create_directory "\${1%/*}" "$2" && install -d -m 750 -g "$2" "$1"; fi
 }
 
 # Only root can write the files. Besides root, only the group $2 can read the secrets.
@@ -114,8 +189,9 @@ install_files() {
   [ -d $etc ] || install -d -m 755 $etc
   install -d -m 750 -g "$2" $etc/tls
   for file in $files; do
-    case $file in *.env) permissions=600 ;; *) permissions=640 ;; esac
-    read_file "$here/$file" | install -m $permissions -g "$2" /dev/stdin "$etc/$file"
+    case $file in */*) create_directory "$etc/\${file%/*}" "$2" ;; esac
+    case $file in *.env) permissions=600 ;; *) if [ -x "$here/$file" ]; then permissions=750; else permissions=640; fi ;; esac
+    read_file "$here/$file" | replace_file "$etc/$file" -m $permissions -g "$2"
   done
 }
 
@@ -124,7 +200,7 @@ allow_directory() {
   drop_in=/etc/systemd/system/$1.service.d/init.conf
   rm -f "$drop_in"
   case $2 in /*)
-    printf '[Unit]\\nRequiresMountsFor=%s\\n[Service]\\nReadWritePaths=%s\\n' "$2" "$2" | install -D -m 644 /dev/stdin "$drop_in" ;;
+    printf '[Unit]\\nRequiresMountsFor=%s\\n[Service]\\nReadWritePaths=%s\\n' "$2" "$2" | replace_file "$drop_in" -D -m 644 ;;
   esac
 }
 
@@ -139,7 +215,7 @@ run_container() {
     docker rm "$1" >/dev/null
   fi
   case $3 in /*) options=--volume=$3:$3 ;; *) options= ;; esac
-  [ "$4" = start ] || options="$options --no-healthcheck --env=TMPDIR=/data"
+  [ "$4" != backup ] || options="$options --no-healthcheck --env=TMPDIR=/data"
   docker run --detach --name "$1" --label quorate_init=yes --network host --restart unless-stopped \\
     --stop-timeout 20 --read-only --cap-drop ALL --volume "$1:/data" --volume $etc:$etc:ro \\
     --env-file "$etc/$2" $options "$image" "$4"
@@ -147,12 +223,13 @@ run_container() {
 
 case $mode in
 node) run_here quorate.env start --data "$here/data" ;;
+gateway) run_here quorate.env gateway ;;
 backup) run_here backup.env backup ;;
 systemd)
   [ -e /usr/lib/systemd/system/quorate.service ] || fail 'Install the Debian package of Quorate first.'
   run_client() {
     QUORATE_URL=$(read_setting $etc/quorate.env URL) QUORATE_CA_FILE=$etc/tls/ca.crt \\
-      QUORATE_TOKEN_FILE=$etc/admin.token quorate "$@"
+      QUORATE_TOKEN_FILE=$etc/$token quorate "$@"
   }
   print_pid() { systemctl show --property MainPID --value quorate; }
   print_log() { journalctl --unit quorate --lines 10 --output cat --no-pager; }
@@ -161,6 +238,10 @@ systemd)
   install_files "$(id -u quorate)" "$(id -g quorate)"
   allow_directory quorate "$archive"
   allow_directory quorate-backup "$backup"
+  # The service of the package runs a node by default.
+  rm -f /etc/systemd/system/quorate.service.d/gateway.conf
+  [ $role = node ] || printf '[Service]\\nExecStart=\\nExecStart=/usr/bin/quorate gateway\\n' |
+    replace_file /etc/systemd/system/quorate.service.d/gateway.conf -D -m 644
   systemctl daemon-reload
   systemctl enable quorate \${backup:+quorate-backup}
   systemctl "\${update:+re}start" quorate \${backup:+quorate-backup}
@@ -181,7 +262,7 @@ docker)
   done
   wait_until_safe_to_stop
   install_files 65532 65532
-  run_container quorate quorate.env "$archive" start
+  run_container quorate quorate.env "$archive" $command
   [ -z "$backup" ] || run_container quorate-backup backup.env "$backup" backup
   wait_until_started
   ;;

@@ -7,7 +7,7 @@ import { CommandError } from '../command.ts';
 import { createCertificates } from '../commands/auth/certificates-create.ts';
 import { createToken } from '../commands/auth/token-create.ts';
 import { quoteForShell } from '../output/shell-words.ts';
-import type { Environment, HostPlan } from './deployment.ts';
+import type { Deployment, Environment } from './deployment.ts';
 import { startScript } from './start-script.ts';
 
 const bucketHint = `
@@ -17,6 +17,10 @@ const bucketHint = `
 #AWS_SECRET_ACCESS_KEY=
 # For a store other than Amazon S3:
 #AWS_ENDPOINT_URL=
+`;
+
+const sdkHint = `# The SDKs for .NET and Rust need ca.crt in the system's trust store, and .NET needs OTEL_EXPORTER_OTLP_CERTIFICATE unset.
+# Python needs it in REQUESTS_CA_BUNDLE, if that is set. See \`quorate docs deploy\`.
 `;
 
 export const usesBucket = (environment: Environment | null): boolean =>
@@ -33,7 +37,7 @@ const formatExports = (environment: Environment): string =>
     .join('');
 
 /** Throws CommandError. */
-export async function writeDeployment(directory: string, hosts: readonly HostPlan[]): Promise<void> {
+export async function writeDeployment(directory: string, deployment: Deployment): Promise<void> {
   const toWriteError = (error: unknown): CommandError =>
     new CommandError(`cannot write ${directory}: ${toError(error).message}`);
   const created = await mkdir(dirname(directory), { recursive: true })
@@ -44,14 +48,15 @@ export async function writeDeployment(directory: string, hosts: readonly HostPla
   if (created === undefined)
     throw new CommandError(`${directory} already exists, and init overwrites nothing: choose another --output`);
   try {
-    await writeFiles(directory, hosts);
+    await writeFiles(directory, deployment);
   } catch (error) {
     await rm(directory, { recursive: true, force: true });
     throw toWriteError(error);
   }
 }
 
-async function writeFiles(directory: string, hosts: readonly HostPlan[]): Promise<void> {
+async function writeFiles(directory: string, deployment: Deployment): Promise<void> {
+  const { hosts, gateway, sharedName, applicationUrl } = deployment;
   const write = (path: string, text: string, mode = 0o600): Promise<void> =>
     writeFile(join(directory, path), text, { mode, flush: true });
   const entries: object[] = [];
@@ -61,30 +66,46 @@ async function writeFiles(directory: string, hosts: readonly HostPlan[]): Promis
     await write(path, `${token}\n`);
     return token;
   };
-  const [ca, caFile, url] = [join(directory, 'ca'), join(directory, 'ca.crt'), hosts[0]?.url ?? ''];
-  await createCertificates({ ca, nodes: new Map(hosts.map(({ id, host }) => [id, [host]])), clients: [] });
+  const ca = join(directory, 'ca');
+  const caFile = join(directory, 'ca.crt');
+  const sharedNames = sharedName === null ? [] : [sharedName];
+  const namesById = new Map(hosts.map(({ id, host }) => [id, [host, ...sharedNames]]));
+  if (gateway !== null) namesById.set('gateway', [...gateway.hosts, ...sharedNames]);
+  await createCertificates({ ca, nodes: namesById, clients: [] });
   await copyFile(join(ca, 'ca.crt'), caFile);
   await writeToken('operator', ['read', 'admin']);
   await writeToken('prometheus', ['metrics']);
   const writerToken = await writeToken('applications', ['write']);
-  for (const { id, node, backup } of hosts) {
+  for (const id of namesById.keys()) {
     await mkdir(join(directory, id), { mode: 0o700 });
     await rename(join(ca, id), join(directory, id, 'tls'));
+    await write(`${id}/start`, startScript, 0o700);
+  }
+  for (const { id, node, backup } of hosts) {
     await writeToken(id, ['read', 'admin'], `${id}/admin.token`);
     await write(`${id}/quorate.env`, formatEnvironmentFile(node));
     if (backup !== null) await write(`${id}/backup.env`, formatEnvironmentFile(backup));
-    await write(`${id}/start`, startScript, 0o700);
   }
-  for (const { id } of hosts) await write(`${id}/auth.json`, `${JSON.stringify({ tokens: entries }, null, 2)}\n`);
-  const cli = { QUORATE_URL: url, QUORATE_CA_FILE: caFile, QUORATE_TOKEN_FILE: join(directory, 'operator.token') };
+  if (gateway !== null) {
+    // Every client has its own token, so the gateway needs this one only for its probes.
+    await writeToken('gateway', ['read'], 'gateway/gateway.token');
+    await write('gateway/quorate.env', formatEnvironmentFile(gateway.environment));
+  }
+  for (const id of namesById.keys())
+    await write(`${id}/auth.json`, `${JSON.stringify({ tokens: entries }, null, 2)}\n`);
+  const cli = {
+    QUORATE_URL: hosts.map(({ url }) => url).join(','),
+    QUORATE_CA_FILE: caFile,
+    QUORATE_TOKEN_FILE: join(directory, 'operator.token'),
+  };
   const sdk = {
-    OTEL_EXPORTER_OTLP_ENDPOINT: url,
+    OTEL_EXPORTER_OTLP_ENDPOINT: applicationUrl,
     OTEL_EXPORTER_OTLP_PROTOCOL: 'http/protobuf',
     OTEL_EXPORTER_OTLP_CERTIFICATE: caFile,
     OTEL_EXPORTER_OTLP_HEADERS: `authorization=Bearer%20${writerToken}`,
     OTEL_METRICS_EXPORTER: 'none',
   };
   await write('cli.env', formatExports(cli));
-  await write('sdk.env', formatExports(sdk));
+  await write('sdk.env', sdkHint + formatExports(sdk));
   await write('.gitignore', '*\n');
 }

@@ -1,4 +1,5 @@
 /** `quorate init` accepts consistent settings only, and the commands that they configure accept its output. */
+import { X509Certificate } from 'node:crypto';
 import { existsSync, globSync, mkdirSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
@@ -9,6 +10,7 @@ import { listVariableWarnings } from '../../../src/cli/known-settings.ts';
 import { dayMs } from '../../../src/common/units.ts';
 import { parseAuthFile } from '../../../src/config/auth-file.ts';
 import { readCommandSettings } from '../../../src/config/command-flags.ts';
+import { readGatewayConfig } from '../../../src/config/gateway-flags.ts';
 import { readNodeConfig } from '../../../src/config/node-config.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { runCli } from '../run-quorate.ts';
@@ -49,6 +51,14 @@ test.each<[string, Flags, string]>([
   ['a', { backup: 'backup' }, 'absolute path'],
   ['a', { backup: 'nas:/backup' }, 'absolute path'],
   ['a', { archive: '/mnt/my traces' }, 'special character'],
+  ['a b c', { gateway: 'B' }, 'host of a node'],
+  ['a b c', { gateway: 'g,h' }, 'require --shared-name'],
+  ['a b c', { gateway: 'g,localhost', 'shared-name': 't' }, 'cannot be combined'],
+  ['a b c', { gateway: 'localhost', 'shared-name': 't' }, 'loopback'],
+  ['a b c', { gateway: 'https://g' }, 'not a valid host'],
+  ['127.0.0.1', { gateway: 'g' }, 'cannot reach'],
+  ['a b c', { 'shared-name': 'b' }, 'host of one node'],
+  ['a b c', { 'shared-name': 't:443' }, 'not a valid host'],
 ])('rejects the hosts "%s" with %j', (hosts, flags, message) => {
   expect(() => plan(hosts, flags)).toThrow(message);
 });
@@ -57,9 +67,17 @@ test.each([
   'a.example,b.example,c.example',
   '10.0.0.1 10.0.0.2 10.0.0.3 10.0.0.4 10.0.0.5',
   'fd00::1 [fd00::2] fd00::3',
-])('the nodes and the backup of %s accept their settings without a warning', (hostList) => {
+])('the nodes, the gateway and the backup of %s accept their settings without a warning', (hostList) => {
   const flags = { archive: 's3://traces/a', 'archive-keep': '*=31d', backup: 's3://traces/ab', 'backup-keep': '30d' };
-  const hosts = plan(hostList, flags);
+  const { hosts, gateway } = plan(hostList, flags);
+  const urls = hosts.map(({ url }) => url);
+  const gatewayEnvironment = gateway?.environment ?? {};
+  const gatewayConfig = readGatewayConfig({
+    flags: {},
+    environment: gatewayEnvironment,
+    readFile: (path) => (path.endsWith('.crt') ? '-----BEGIN CERTIFICATE-----' : 'token'),
+  });
+  expect([gatewayConfig.members, listVariableWarnings(gatewayEnvironment, 'gateway')]).toEqual([urls, []]);
   for (const { id, node: environment } of hosts) {
     const { config, warnings } = readNodeConfig({ flags: { data: '/data' }, environment, readFile: () => '' });
     expect([...warnings, ...listVariableWarnings(environment, 'start')]).toEqual([]);
@@ -68,8 +86,25 @@ test.each([
   }
   const backups = hosts.map(({ backup }) => backup).filter((backup) => backup !== null);
   expect(backups.map((environment) => readCommandSettings(backupSettings, { flags: {}, environment }))).toMatchObject([
-    { to: 's3://traces/ab', keep: 30 * dayMs, every: 60_000 },
+    { to: 's3://traces/ab', keep: 30 * dayMs, every: 60_000, url: ['https://127.0.0.1:4318', ...urls.slice(0, -1)] },
   ]);
+});
+
+test.each([
+  { flags: 'a b c', endpoint: 'a', servers: ['n1'], hasWarning: true },
+  { flags: 'a', endpoint: 'a', servers: ['n1'], hasWarning: false },
+  { flags: 'a b c --gateway g', endpoint: 'g', servers: ['gateway'], hasWarning: false },
+  { flags: 'a b c --gateway localhost', endpoint: 'localhost', servers: ['gateway'], hasWarning: false },
+  { flags: 'a b c --shared-name t', endpoint: 't', servers: ['n1', 'n2', 'n3'], hasWarning: false },
+  { flags: 'a b c --gateway g,h --shared-name t', endpoint: 't', servers: ['gateway'], hasWarning: false },
+])('with `init $flags`, applications use $endpoint', async ({ flags, endpoint, servers, hasWarning }) => {
+  const output = join(createTestDirectory('init'), 'cluster');
+  const { stderr } = await runCli(['init', ...flags.split(' '), '--retention', '7d', '--output', output]);
+  const read = (path: string): string => readFileSync(join(output, path), 'utf8');
+  expect(stderr.includes('sdk.env names only n1')).toBe(hasWarning);
+  expect(read('sdk.env')).toContain(`ENDPOINT=https://${endpoint}:4318\n`);
+  for (const id of servers) expect(new X509Certificate(read(`${id}/tls/tls.crt`)).checkHost(endpoint)).toBe(endpoint);
+  expect(read('cli.env').match(/https:/g)).toHaveLength(flags === 'a' ? 1 : 3);
 });
 
 test('secrets are private, a host has only its own, and nothing is overwritten', async () => {
@@ -86,7 +121,7 @@ test('secrets are private, a host has only its own, and nothing is overwritten',
     'admin.token auth.json quorate.env start tls tls/ca.crt tls/tls.crt tls/tls.key',
   );
   const { tokens, anonymous } = parseAuthFile(readFileSync(join(output, 'n2/auth.json'), 'utf8'));
-  expect([tokens.size, anonymous.roles.size]).toEqual([6, 0]);
+  expect([tokens.size, anonymous.roles.size]).toEqual([7, 0]);
   const contents = readAll();
   expect(await runCli(args)).toMatchObject({ code: 1, stderr: expect.stringContaining('already exists') as string });
   expect(readAll()).toEqual(contents);

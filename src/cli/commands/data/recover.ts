@@ -193,13 +193,11 @@ async function executeRecovery(chosenSource: RecoverySource, carryOver: CarryOve
 
 /** Instructions for starting and growing a new single-node cluster. */
 export const formatNextSteps = (node: string, dataDir: string): string =>
-  `Start it, then add other nodes with empty data directories:
+  `The nodes can keep their settings, if --cluster lists all members:
 
-  quorate start --id ${node} --data ${dataDir} --cluster ${node}=HOST:PORT ...
-  quorate start --id ID --data EMPTY_DIR --join HOST:PORT --peer ...
-  quorate cluster add ID
-
-Finally, list all members in the --cluster flag of ${node}. Otherwise, it would start a new cluster if it lost its disk.
+  1. Start ${node} on ${dataDir}, and wait until it is ready.
+  2. Start the other nodes with empty data directories.
+  3. Run \`quorate cluster add ID\` for each of them.
 `;
 
 function formatCommandLine(settings: RecoverSettings): string {

@@ -1,6 +1,6 @@
 /** The flags of `quorate init`, from which src/cli/init plans a deployment. */
 import { parseRetentionRules } from '../../../config/archive-flags.ts';
-import { createBooleanSetting, parseCount, parseDirectory } from '../../../config/flag-values.ts';
+import { createBooleanSetting, parseCount, parseDirectory, splitList } from '../../../config/flag-values.ts';
 import { nodeSettings } from '../../../config/node-flags.ts';
 import { InvalidValue, defineSettings } from '../../../config/settings.ts';
 import { backupSettings } from '../data/backup.ts';
@@ -58,6 +58,25 @@ export const initSettings = defineSettings({
     description: 'How long the backup keeps spans. It must be at least --retention.',
     parse: backupSettings.keep.parse,
     default: '<28 days longer than --retention>',
+  },
+  gateway: {
+    kind: 'list',
+    placeholder: 'HOST,...',
+    description:
+      'Hosts that run a gateway, which gives applications one address for all nodes. Use 127.0.0.1 for a gateway on each application host. Several hosts require --shared-name.',
+    parse: (text: string) => {
+      const hosts = splitList(text);
+      return hosts.length > 0 ? hosts : new InvalidValue('is empty. Specify a host name or an IP address');
+    },
+    default: '<none>',
+  },
+  'shared-name': {
+    kind: 'scalar',
+    placeholder: 'HOST',
+    description:
+      'DNS name or load balancer that leads to all gateways, or without --gateway to all nodes, on the same ports. Applications use it, and the certificates contain it.',
+    parse: (text: string) => text,
+    default: '<none>',
   },
   output: {
     kind: 'scalar',

@@ -4,8 +4,8 @@ import { pluralize } from '../../../common/format.ts';
 import { programName } from '../../../common/program-files.ts';
 import { formatDurationFlag } from '../../../config/flag-values.ts';
 import { isLoopback } from '../../../platform/hosts.ts';
-import { defineCommand, formatDocsCommand, getArgumentValues } from '../../command.ts';
-import { getBackupKeepMs, type HostPlan, type InitSettings, planDeployment } from '../../init/deployment.ts';
+import { defineCommand, formatDocsCommand, getArgumentValues, printWarning } from '../../command.ts';
+import { type Deployment, getBackupKeepMs, type InitSettings, planDeployment } from '../../init/deployment.ts';
 import { usesBucket, writeDeployment } from '../../init/write-deployment.ts';
 import { quoteForShell } from '../../output/shell-words.ts';
 import { initSettings } from './init-settings.ts';
@@ -16,18 +16,24 @@ export const initCommand = defineCommand({
   args: { hosts: 'One, three or five host names or IP addresses, which clients and the other hosts can reach' },
   settings: initSettings,
   examples: {
-    '$0 init db1.example.com db2.example.com db3.example.com --retention 30d \\\n  --backup s3://backups/quorate': '',
+    '$0 init db1.example.com db2.example.com db3.example.com --retention 30d \\\n  --gateway traces.example.com --backup s3://backups/quorate':
+      '',
     '$0 init 127.0.0.1 127.0.0.2 127.0.0.3 --retention 7d --backup "$PWD/backup"': 'Three nodes on this machine',
   },
   epilogue: `${formatDocsCommand('deploy')} describes the files and the next steps.`,
   run: async (settings, argv) => {
-    const hosts = planDeployment(getArgumentValues(argv, 'hosts', 1), settings);
-    await writeDeployment(settings.output, hosts);
-    process.stdout.write(formatNextSteps(hosts, settings));
+    const deployment = planDeployment(getArgumentValues(argv, 'hosts', 1), settings);
+    await writeDeployment(settings.output, deployment);
+    process.stdout.write(formatNextSteps(deployment, settings));
+    const { hosts, gateway, applicationUrl } = deployment;
+    if (gateway !== null && hosts.length > 1 && hosts[0]?.url === applicationUrl)
+      printWarning(
+        `sdk.env names only n1, so applications lose spans while that node is down. Run \`gateway/start gateway\` on each application host and set OTEL_EXPORTER_OTLP_ENDPOINT to ${gateway.url}, or run init with --gateway or --shared-name.`,
+      );
   },
 });
 
-function formatNextSteps(hosts: readonly HostPlan[], settings: InitSettings): string {
+function formatNextSteps({ hosts, gateway, sharedName, applicationUrl }: Deployment, settings: InitSettings): string {
   const { output, retention, archive, backup } = settings;
   const relativePath = relative(process.cwd(), output);
   // The shell searches the PATH for `. FILE` unless the name has a slash, and `scp` takes a leading dash for a flag.
@@ -39,6 +45,16 @@ function formatNextSteps(hosts: readonly HostPlan[], settings: InitSettings): st
     ...(usesBucket(backupEnvironment) ? [getPath(id, 'backup.env')] : []),
   ]);
   const prefix = programName === 'quorate' ? '' : `QUORATE=${quoteForShell(programName)} `;
+  const formatInstallCommand = (id: string, host: string): string =>
+    `scp -rp ${getPath(id)} ${quoteForShell(host.includes(':') ? `[${host}]:` : `${host}:`)} && ssh -t ${host} sudo ${id}/start systemd`;
+  const gatewayHosts = settings.gateway === null ? [] : (gateway?.hosts ?? []);
+  const gatewayStep = gatewayHosts.some(isLoopback)
+    ? ['Run the gateway on each host that runs applications:', `${prefix}${getPath('gateway', 'start')} gateway`]
+    : ['Start the gateway in the same way:', ...gatewayHosts.map((host) => formatInstallCommand('gateway', host))];
+  const sharedNameStep = [
+    `Point ${sharedName} to these hosts. A load balancer should check /readyz:`,
+    (gatewayHosts.length > 0 ? gatewayHosts : hosts.map(({ host }) => host)).join(' '),
+  ];
   const startStep = hosts.every(({ host }) => isLoopback(host))
     ? [
         `Run each command in its own terminal${hosts.length === 1 ? `, or install a service with \`sudo ${getPath('n1', 'start')} systemd\`` : ''}:`,
@@ -47,16 +63,15 @@ function formatNextSteps(hosts: readonly HostPlan[], settings: InitSettings): st
       ]
     : [
         `Install the Debian package on each host, and start its node. With the container image, replace \`systemd\` with \`docker\`:`,
-        ...hosts.map(
-          ({ id, host }) =>
-            `scp -rp ${getPath(id)} ${quoteForShell(host.includes(':') ? `[${host}]:` : `${host}:`)} && ssh -t ${host} sudo ${id}/start systemd`,
-        ),
+        ...hosts.map(({ id, host }) => formatInstallCommand(id, host)),
       ];
   const steps = [
     ...(bucketFiles.length > 0
       ? [['Unless the hosts have a role for the bucket, add its credentials to:', ...bucketFiles]]
       : []),
     startStep,
+    ...(gatewayHosts.length > 0 ? [gatewayStep] : []),
+    ...(sharedName === null ? [] : [sharedNameStep]),
     [
       'Check the cluster:',
       `. ${getPath('cli.env')} && ${programName === 'npx quorate' ? programName : quoteForShell(programName)} cluster status`,
@@ -64,7 +79,7 @@ function formatNextSteps(hosts: readonly HostPlan[], settings: InitSettings): st
     ['Run an application with the settings for OpenTelemetry SDKs:', `. ${getPath('sdk.env')}`],
     [
       `Trust ${getPath('ca.crt')} in your browser, and sign in to the web UI with the token in ${getPath('operator.token')}:`,
-      hosts[0]?.url ?? '',
+      applicationUrl,
     ],
   ];
   return [
