@@ -3,6 +3,7 @@
  * immediately.
  */
 import { isatty } from 'node:tty';
+import { limits } from '../common/limits.ts';
 import type { Logger } from './log.ts';
 
 /**
@@ -50,6 +51,14 @@ export async function stopAndExit(
   log: Logger,
 ): Promise<void> {
   log.info({ signal }, `${name} stopping: draining in-flight requests`);
+  setTimeout(() => {
+    log.fatal(
+      { timeoutMs: limits.shutdownMsMax },
+      `${name} did not stop in time, and kills itself: no acknowledged spans were lost. Check the disk`,
+    );
+    // `process.exit` would wait for the threads that are blocked.
+    process.kill(process.pid, 'SIGKILL');
+  }, limits.shutdownMsMax);
   try {
     await server.stop();
     log.info(`${name} stopped`);

@@ -209,8 +209,6 @@ export const limits = {
   shutdownDrainMs: 5_000,
   /** Time allowed for a node to restart after `quorate cluster ok-to-stop` succeeds. No other node gets a permit until the node is back or this time expires. */
   stopPermitMs: 60_000,
-  /** Maximum replication lag of the voters that must form a quorum for another node to be allowed to stop. */
-  stopLagMs: 1_000,
   /** Maximum body size of a cluster administration request. */
   adminBodyBytesMax: 16 * KiB,
   /** Maximum size of a JSON request body, except for exports; this is also the default for routes that do not set their own limit. */
@@ -223,7 +221,7 @@ export const limits = {
   mcpBodyBytesMax: 1 * MiB,
   /** Interval at which a node retries an unanswered ReadIndex request. */
   readRetryMs: 150,
-  /** A node resends a block to the leader if the block has not appeared in its own copy of the log within this time. */
+  /** A node considers resending a block this long after the leader has received it. Each retry doubles the time (rule C11). */
   forwardRetryMs: 400,
 
   /** Maximum size of a request after decompression. */
@@ -278,6 +276,10 @@ export const limits = {
   healthCallsPerConnectionMax: 16,
   /** Grace period for in-flight requests during shutdown. Their connections are closed when it expires. */
   stopPatienceMs: 6_000,
+  /** A process whose shutdown takes this long, for example because its disk hangs, kills itself. */
+  shutdownMsMax: 60_000,
+  /** `quorate cluster add` and `replace` wait this long for the new node to connect. */
+  joinWaitMs: 30_000,
 
   /** Maximum size of a span, and of its resource and scope combined. Larger spans are rejected and reported in `partial_success`. */
   spanBytesMax: 4 * MiB,
@@ -317,6 +319,8 @@ export const limits = {
   appendEntriesMax: 64,
   /** Maximum size of the log entries in one append message. A single larger entry is sent alone. */
   appendBytesMax: 1 * MiB,
+  /** Maximum size of the log entries in a probe, which the follower may reject. Larger entries follow an empty probe. */
+  probeBytesMax: 16 * KiB,
   /** Maximum number of unacknowledged append messages per follower. */
   inflightMessagesMax: 32,
   /** Maximum size of the unacknowledged log entries per follower. */
@@ -491,6 +495,12 @@ export const limits = {
   controlSilenceMs: 3_000,
   /** A node reconnects after receiving nothing on a bulk connection for this long. */
   bulkSilenceMs: 10_000,
+  /** A node confirms the bytes that it has read on a bulk connection within this time. */
+  bulkReceiptMs: 100,
+  /** A node is not ready while a pending write, apply or transfer has made no progress for this long. */
+  stallMs: 10_000,
+  /** Time that the leader waits for the voters to store a test entry before it refuses an operator's request. */
+  voterProbeMs: 3_000,
 
   /** Interval at which a gateway probes each member for its health and the member list. */
   memberProbeMs: 5_000,
@@ -855,6 +865,7 @@ const invariants = {
   'the write deadline must allow a retry on a second cell': limits.cellPatienceMs * 2 < limits.writeDeadlineMs,
   'two gateways at one address must be able to connect to the same node':
     (limits.memberConnectionsMax + limits.memberStreamsMax + 1) * 2 <= limits.connectionsPerSourceMax,
+  'a forwarded request must outlast the check of the voters': limits.voterProbeMs < limits.writeDeadlineMs,
   'a lost forwarded export must be retried before the write deadline':
     limits.forwardRetryMs * 4 < limits.writeDeadlineMs,
   'spaceLowBytesMin must be below spaceLowBytesMax': limits.spaceLowBytesMin < limits.spaceLowBytesMax,

@@ -38,16 +38,18 @@ export class Leader {
    * reaches the oldest. A distant learner could never reach a newer one while nearer voters keep committing entries.
    */
   readonly #recentCommits: LogIndex[];
-  /**
-   * Consecutive ticks in which pending entries did not commit, or the disk backlog was full and did not shrink (rule G2
-   * in docs/protocol.md).
-   */
-  #stalledTicks = 0;
+  /** The index of this term's no-op. No earlier entry can commit before it. */
+  readonly #firstIndex: LogIndex;
+  /** Consecutive ticks in which pending entries did not commit (rule G2 in docs/protocol.md). */
+  #commitStalledTicks = 0;
+  /** Consecutive ticks in which the disk backlog was full and did not shrink. */
+  #diskStalledTicks = 0;
   #commitAtLastTick: LogIndex;
   #durableAtLastTick: LogIndex;
 
   constructor(context: LeaderContext) {
     this.#context = context;
+    this.#firstIndex = asIndex(context.log.last.index + 1);
     this.#recentCommits = [context.log.last.index];
     this.#commitAtLastTick = context.log.commit;
     this.#durableAtLastTick = context.log.durable;
@@ -125,17 +127,26 @@ export class Leader {
       return;
     }
     while (!progress.isPaused && (progress.next <= log.last.index || progress.state === 'probe')) {
-      let last = progress.next - 1;
-      let bytes = 0;
-      while (last < log.last.index && last - progress.next + 1 < this.#context.maxAppendEntries) {
-        const entryBytes = log.bytesAt(asIndex(last + 1));
-        if (bytes > 0 && bytes + entryBytes > this.#context.maxAppendBytes) break;
-        bytes += entryBytes;
-        last += 1;
-      }
-      this.#sendAppend(peer, progress, asIndex(progress.next - 1), asIndex(last));
-      progress.onAppendSent(asIndex(last), bytes);
+      const { last, bytes } = this.#selectEntries(progress);
+      this.#sendAppend(peer, progress, asIndex(progress.next - 1), last);
+      progress.onAppendSent(last, bytes);
     }
+  }
+
+  /** Returns the end and the size of the follower's next append. */
+  #selectEntries(progress: Progress): { readonly last: LogIndex; readonly bytes: number } {
+    const { log, maxAppendEntries, maxAppendBytes, maxProbeBytes } = this.#context;
+    let last = asIndex(progress.next - 1);
+    let bytes = 0;
+    // A small probe saves a round trip after an election. A large one would be wasted if it is rejected or repeated.
+    if (progress.state === 'probe' && log.hasBytesAbove(last, maxProbeBytes + 1)) return { last, bytes };
+    while (last < log.last.index && last - progress.next + 1 < maxAppendEntries) {
+      const entryBytes = log.bytesAt(asIndex(last + 1));
+      if (bytes > 0 && bytes + entryBytes > maxAppendBytes) break;
+      bytes += entryBytes;
+      last = asIndex(last + 1);
+    }
+    return { last, bytes };
   }
 
   /** Sends the base as a snapshot to a follower whose missing entries have been trimmed (thesis 5). */
@@ -145,7 +156,7 @@ export class Leader {
     if (progress.state === 'replicate') progress.becomeProbe();
     if (progress.isPaused) return;
     this.#context.send({ ...this.#createEnvelope(peer), type: 'snapshot', session: progress.session, base: log.base });
-    progress.onAppendSent(asIndex(progress.next - 1), 0);
+    progress.onSnapshotSent();
   }
 
   #sendAppend(peer: ReplicaId, progress: Progress, previousIndex: LogIndex, lastIndex: LogIndex): void {
@@ -170,18 +181,38 @@ export class Leader {
     this.#expireDepartingReplicas();
     this.#broadcastHeartbeat();
     this.#tickTransfer();
+    for (const progress of this.#progress.values()) progress.tick();
     const { log, maxUnsyncedBytes } = this.#context;
     const { commit, durable, last } = log;
     const isCommitStalled = commit === this.#commitAtLastTick && commit < last.index;
     const isDiskStalled = durable === this.#durableAtLastTick && log.hasBytesAbove(durable, maxUnsyncedBytes);
-    this.#stalledTicks = isCommitStalled || isDiskStalled ? this.#stalledTicks + 1 : 0;
+    this.#commitStalledTicks = isCommitStalled ? this.#commitStalledTicks + 1 : 0;
+    this.#diskStalledTicks = isDiskStalled ? this.#diskStalledTicks + 1 : 0;
     this.#commitAtLastTick = commit;
     this.#durableAtLastTick = durable;
   }
 
   /** The number of ticks without progress while entries were pending (rule G2). An idle leader is never stalled. */
   get stalledTicks(): number {
-    return this.#stalledTicks;
+    return Math.max(Math.min(this.#commitStalledTicks, this.#quorumIdleTicks), this.#diskStalledTicks);
+  }
+
+  /** The ticks since a majority last held the next entry to commit, or came closer to holding it. */
+  get #quorumIdleTicks(): number {
+    const { log, self } = this.#context;
+    const nextToCommit = Math.max(log.commit + 1, this.#firstIndex);
+    const getIdleTicks = (voter: ReplicaId): number => {
+      const progress = this.#progress.get(voter);
+      const match = voter !== self ? (progress?.match ?? 0) : log.durable;
+      return match >= nextToCommit ? 0 : (progress?.ticksSinceProgress ?? Infinity);
+    };
+    return -getJointQuorumValue(this.#voterSets, (voter) => -getIdleTicks(voter));
+  }
+
+  /** See `Raft.reportBytesConfirmed`. */
+  reportBytesConfirmed(peer: ReplicaId): void {
+    const progress = this.#progress.get(peer);
+    if (progress !== undefined) progress.ticksSinceProgress = 0;
   }
 
   /** Sends every follower a heartbeat that carries the latest read round. */

@@ -33,6 +33,8 @@ export interface RaftOptions {
   readonly inflightLimits: InflightLimits;
   readonly maxAppendEntries: number;
   readonly maxAppendBytes: number;
+  /** A probe carries the follower's missing entries only if they total at most this size. Otherwise it is empty. */
+  readonly maxProbeBytes: number;
   /** The leader rejects proposals while this many payload bytes are uncommitted. */
   readonly maxUncommittedBytes: number;
   /** The leader rejects proposals while this many payload bytes are not on its own disk, even if they are committed. */

@@ -6,6 +6,9 @@
  * In `probe`, the leader has not yet found where the follower's log matches its own, and sends one append at a time. In
  * `replicate`, it pipelines appends, up to a limit on the messages and bytes in flight. A `Progress` belongs to one
  * replication session: one term of the leader and one boot of the follower.
+ *
+ * Entries are sent again only after the follower has rejected a later append, or the connection has closed. Time alone
+ * triggers only probes, which are small and queue behind the entries in flight (rule C11 in docs/protocol.md).
  */
 import { invariant } from './invariant.ts';
 import { asIndex, type BootId, type LogIndex } from './types.ts';
@@ -14,6 +17,8 @@ export interface InflightLimits {
   readonly maxMessages: number;
   readonly maxBytes: number;
 }
+
+const maxBackoffTicks = 16;
 
 export class Progress {
   readonly #inflightLimits: InflightLimits;
@@ -32,7 +37,13 @@ export class Progress {
   sentCommit = asIndex(0);
   /** The follower is notified immediately when entries up to this index commit. */
   awaitedIndex: LogIndex;
-  #probeSent = false;
+  /** Ticks since the follower last acknowledged new entries, or confirmed a part of an append (rule G2). */
+  ticksSinceProgress = 0;
+  /** In `probe`, the append at `next` is `due`, was `sent`, or is `overdue` because a heartbeat reply came first. */
+  #probe: 'due' | 'sent' | 'overdue' = 'due';
+  /** How often entries or a snapshot had to be sent again since `match` last advanced. */
+  #lossCount = 0;
+  #backoffTicks = 0;
   #inflight: { readonly last: LogIndex; readonly bytes: number }[] = [];
   #inflightBytes = 0;
   /** Heartbeat replies since the last acknowledgement. After two, the appends in flight may have been lost. */
@@ -47,7 +58,10 @@ export class Progress {
 
   /** Whether flow control currently forbids sending entries. */
   get isPaused(): boolean {
-    if (this.state === 'probe') return this.#probeSent;
+    if (this.#backoffTicks > 0) return true;
+    if (this.state === 'probe') return this.#probe === 'sent';
+    // A follower that keeps dropping entries, for example because its disk is full, gets one append at a time.
+    if (this.#lossCount > 1) return this.#inflight.length > 0;
     return (
       this.#inflight.length >= this.#inflightLimits.maxMessages || this.#inflightBytes >= this.#inflightLimits.maxBytes
     );
@@ -60,12 +74,29 @@ export class Progress {
   /** Records an append that ends at `last`. For an empty probe, `last` is `next` - 1. */
   onAppendSent(last: LogIndex, bytes: number): void {
     if (this.state === 'probe') {
-      this.#probeSent = true;
+      this.#probe = 'sent';
       return;
     }
     this.#inflight.push({ last, bytes });
     this.#inflightBytes += bytes;
     this.next = asIndex(last + 1);
+  }
+
+  /** Records a snapshot. It can be large, so its repetitions back off. */
+  onSnapshotSent(): void {
+    if (this.#probe === 'overdue') this.#backOff();
+    this.#probe = 'sent';
+  }
+
+  tick(): void {
+    this.ticksSinceProgress += 1;
+    if (this.#backoffTicks > 0) this.#backoffTicks -= 1;
+  }
+
+  /** The first loss is repaired at once. */
+  #backOff(): void {
+    this.#backoffTicks = this.#lossCount === 0 ? 0 : Math.min(2 ** this.#lossCount, maxBackoffTicks);
+    this.#lossCount += 1;
   }
 
   /** Records that the follower's log matches up to `match`. A delayed acknowledgement never lowers the match index. */
@@ -77,6 +108,9 @@ export class Progress {
     if (this.state === 'probe') this.#becomeReplicate(match);
     if (match <= this.match) return;
     this.match = match;
+    this.ticksSinceProgress = 0;
+    this.#lossCount = 0;
+    this.#backoffTicks = 0;
     this.next = asIndex(Math.max(this.next, match + 1));
   }
 
@@ -86,17 +120,19 @@ export class Progress {
    */
   onAppendRejected(rejectedIndex: LogIndex, hintIndex: LogIndex): void {
     if (this.state === 'replicate') {
-      if (rejectedIndex > this.match) this.becomeProbe();
+      if (rejectedIndex <= this.match) return;
+      this.becomeProbe();
+      this.#backOff();
       return;
     }
     if (rejectedIndex !== this.next - 1) return;
     this.next = asIndex(Math.max(Math.min(rejectedIndex, hintIndex + 1), this.match + 1));
-    this.#probeSent = false;
+    this.#probe = 'due';
   }
 
   /** Returns true if the appends in flight may have been lost, in which case the leader should probe. */
   onHeartbeatReply(): boolean {
-    this.#probeSent = false;
+    if (this.#probe === 'sent') this.#probe = 'overdue';
     if (this.#inflight.length === 0) return false;
     this.#heartbeatsSinceAck += 1;
     return this.#heartbeatsSinceAck >= 2;
@@ -116,7 +152,7 @@ export class Progress {
   }
 
   #resetInflight(): void {
-    this.#probeSent = false;
+    this.#probe = 'due';
     this.#inflight = [];
     this.#inflightBytes = 0;
     this.#heartbeatsSinceAck = 0;

@@ -382,6 +382,14 @@ export class Raft {
     if (this.#role.name === 'leader') this.#role.leaderState.reportUnreachable(peer);
   }
 
+  /**
+   * Reports that `peer` has received a further part of its oldest unacknowledged append. This postpones the step-down
+   * of a leader whose entries take long to transmit (rule G2).
+   */
+  reportBytesConfirmed(peer: ReplicaId): void {
+    if (this.#role.name === 'leader') this.#role.leaderState.reportBytesConfirmed(peer);
+  }
+
   step(message: Message): void {
     invariant(message.to === this.#options.self, `a message for ${message.to} was delivered to ${this.#options.self}`);
     if (message.term > this.#term) {

@@ -1,7 +1,8 @@
 /** The cluster's administrative interface. Operators can use it through any node. */
 import type { JobStatus } from '../platform/background-job.ts';
 import type { LatencyHistogram } from '../platform/latency-histogram.ts';
-import { asIndex, type IndexedConfiguration, type LogIndex, type NodeId } from '../raft/types.ts';
+import { listReplicas } from '../raft/configuration.ts';
+import { asIndex, type IndexedConfiguration, type LogIndex, type NodeId, toNodeId } from '../raft/types.ts';
 import { isEmptyRange } from '../store/blocks/block-summary.ts';
 import type { DeletionList } from '../store/log/deletion-list.ts';
 import { isApMode } from '../store/log/log-metadata.ts';
@@ -17,6 +18,7 @@ import type { PackingStatus } from './maintenance/packer.ts';
 import type { ScrubStatus } from './maintenance/scrub.ts';
 import type { HistorySnapshot } from './membership/cluster-history.ts';
 import type { LeaderInfo } from './membership/leadership.ts';
+import type { ClusterLink } from './membership/link-map.ts';
 import { summarizeClusterAcks, buildMemberStatuses, type ModeStatus, type StoreStatus } from './membership/status.ts';
 import type { StopDecision } from './membership/stop-permits.ts';
 import type { PolicyGuard } from './policy/policy-guard.ts';
@@ -89,6 +91,19 @@ export class ClusterAdmin {
 
   get purgeStalledMs(): number {
     return this.#node.group?.purger.stalledMs ?? 0;
+  }
+
+  /** See `StallMonitor.stalledMsByKind`. Empty until the cluster is bootstrapped. */
+  get stalledMsByKind(): Readonly<Record<string, number>> {
+    return this.#node.group?.readiness.stallMonitor.stalledMsByKind ?? {};
+  }
+
+  /** The broken connections between members. Nodes keep dialing a removed node while `--cluster` lists it. */
+  get brokenLinks(): readonly ClusterLink[] {
+    const { group, context } = this.#node;
+    if (group === null) return context.linkMap.brokenLinks;
+    const members = new Set(listReplicas(group.replica.configuration.configuration).map(toNodeId));
+    return context.linkMap.brokenLinks.filter(({ from, to }) => members.has(from) && members.has(to));
   }
 
   /** The scrub's progress since startup, or null until the cluster is bootstrapped. */
@@ -164,7 +179,15 @@ export class ClusterAdmin {
     const { mode, unreplicated } = this;
     const applied = status?.applied ?? asIndex(0);
     // `uncopied` is the wire key for unreplicated spans.
-    const report = { ...lastReport, applied, ready, recovering, modeEpoch: mode.epoch, uncopied: unreplicated };
+    const report = {
+      ...lastReport,
+      applied,
+      ready,
+      recovering,
+      modeEpoch: mode.epoch,
+      uncopied: unreplicated,
+      ...(!ready && { waiting: notReadyReason }),
+    };
     const self = { hello, connected: true, report, behind: 0, upToDateMs: null };
     const nodeStates = [...addresses.preferredByNode.keys()].map((id) => (id === hello.node ? self : peers.get(id)));
     const leader = nodeStates.find((node) => node?.connected === true && node.hello.replica === status?.leader);
@@ -184,6 +207,7 @@ export class ClusterAdmin {
         configuration: status?.configuration.configuration ?? log.configuration,
         replica: group?.replica ?? null,
       }),
+      brokenLinks: this.brokenLinks,
       applicants: (group?.membership.joiningNodes ?? []).map(({ node: id, peer }) => ({ id, peer })),
       lastHandOver: group?.leadership.lastTransfer ?? null,
       retention: getRetentionStatus(retention, log),

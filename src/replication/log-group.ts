@@ -2,26 +2,15 @@
  * One node's copy of the cluster's log, and all the components that work on it: the replica, the log consumers,
  * membership, leadership transfer and maintenance. A node has no `LogGroup` until it belongs to a cluster.
  */
-import { LocalWriteService } from './ap/local-writes.ts';
 import { toError } from '../common/errors.ts';
 import type { Limits, RetentionLimits } from '../common/limits.ts';
 import type { Logger } from '../common/logger.ts';
 import type { LeaderSettings } from '../common/safety-policy.ts';
-import type { KnownFaults } from './maintenance/known-faults.ts';
-import { adoptLeaderFormatLevel, raiseFormatLevel } from './membership/format-upgrade.ts';
-import { ClusterHistory, type Observation } from './membership/cluster-history.ts';
-import { LeaderHealthMonitor } from './membership/leader-health.ts';
-import { LeadershipManager } from './membership/leadership.ts';
-import { LeaderRequestRouter } from './membership/leader-requests.ts';
-import type { AddressBook } from './membership/member-addresses.ts';
-import { MembershipManager } from './membership/membership.ts';
-import { ModeSwitch } from './membership/mode-switch.ts';
-import { explainNoLeader } from './membership/no-leader.ts';
-import type { PeerRegistry } from './membership/peers.ts';
-import { StopCoordinator } from './membership/stop-permits.ts';
+import { version } from '../common/version.ts';
 import type { BackgroundJob, JobStatus } from '../platform/background-job.ts';
-import { waitUntil } from '../platform/timers.ts';
 import type { Platform } from '../platform/platform.ts';
+import { unlimited } from '../platform/semaphore.ts';
+import { waitUntil } from '../platform/timers.ts';
 import { hasMember, isVoter } from '../raft/configuration.ts';
 import type { FormatRange } from '../raft/format-level.ts';
 import {
@@ -34,47 +23,59 @@ import {
   type ReplicaId,
   type TermRun,
 } from '../raft/types.ts';
+import { BlockReader } from '../store/blocks/block-reader.ts';
+import { TraceIndexer } from '../store/index/trace-indexer.ts';
+import type { ArchiveJournal } from '../store/log/archive-journal.ts';
+import type { BlockLog } from '../store/log/block-log.ts';
+import type { HardStateFile } from '../store/log/hard-state.ts';
+import { getArchiveState, LogMetadataTracker, isApMode } from '../store/log/log-metadata.ts';
+import type { LogReader } from '../store/log/log-reader.ts';
+import { getPurgedIndex } from '../store/log/purge-record.ts';
+import { type TombstoneJournal, findNewestTombstone } from '../store/log/tombstone-journal.ts';
+import type { PackedLogStore } from '../store/packs/packed-log-store.ts';
+import type { SegmentCache } from '../store/segments/segment-cache.ts';
+import type { TombstoneSet } from '../store/tombstone-set.ts';
+import { LocalWriteService } from './ap/local-writes.ts';
+import type { FilteredLog } from './filtered-log.ts';
+import type { DiskSpaceMonitor } from './maintenance/disk-space-monitor.ts';
+import { DuplicateMarker } from './maintenance/duplicate-marker.ts';
+import { ExpiryCoordinator } from './maintenance/expiry.ts';
+import { IngestMonitor } from './maintenance/ingest-monitor.ts';
+import type { KnownFaults } from './maintenance/known-faults.ts';
+import { Packer } from './maintenance/packer.ts';
+import { computeWindowBounds, type TrimGuard } from './maintenance/retention.ts';
+import { RunIndexer } from './maintenance/run-indexer.ts';
+import { ScanIndexer } from './maintenance/scan-indexer.ts';
+import { Scrubber } from './maintenance/scrub.ts';
+import { SegmentBuilder } from './maintenance/segment-builder.ts';
+import { TracePurger } from './maintenance/trace-purger.ts';
+import { ClusterHistory, type Observation } from './membership/cluster-history.ts';
+import { adoptLeaderFormatLevel, raiseFormatLevel } from './membership/format-upgrade.ts';
+import { LeaderHealthMonitor } from './membership/leader-health.ts';
+import { LeaderRequestRouter } from './membership/leader-requests.ts';
+import { LeadershipManager } from './membership/leadership.ts';
+import type { LinkMap } from './membership/link-map.ts';
+import type { AddressBook } from './membership/member-addresses.ts';
+import { MembershipManager } from './membership/membership.ts';
+import { ModeSwitch } from './membership/mode-switch.ts';
+import type { PeerRegistry } from './membership/peers.ts';
+import { QuorumGuard } from './membership/quorum-guard.ts';
+import { StopCoordinator } from './membership/stop-permits.ts';
+import type { PolicyFlags } from './policy/policy-conflicts.ts';
+import { PolicyGuard, readDurablePolicy } from './policy/policy-guard.ts';
+import { type ArchiveRetention, SharedSettings } from './policy/shared-settings.ts';
+import { Readiness } from './readiness.ts';
 import { AppendReceiver } from './replica/append-receiver.ts';
 import type { LogConsumer } from './replica/log-consumer.ts';
 import { PackSender } from './replica/pack-sender.ts';
 import { Replica } from './replica/replica.ts';
-import { BlockReader } from '../store/blocks/block-reader.ts';
-import type { TombstoneSet } from '../store/tombstone-set.ts';
-import { TraceIndexer } from '../store/index/trace-indexer.ts';
-import type { BlockLog } from '../store/log/block-log.ts';
-import { getPurgedIndex } from '../store/log/purge-record.ts';
-import { unlimited } from '../platform/semaphore.ts';
-import type { HardStateFile } from '../store/log/hard-state.ts';
-import { getArchiveState, LogMetadataTracker, isApMode } from '../store/log/log-metadata.ts';
-import { type TombstoneJournal, findNewestTombstone } from '../store/log/tombstone-journal.ts';
-import type { ArchiveJournal } from '../store/log/archive-journal.ts';
-import type { LogReader } from '../store/log/log-reader.ts';
-import type { PackedLogStore } from '../store/packs/packed-log-store.ts';
-import type { SegmentCache } from '../store/segments/segment-cache.ts';
+import { TombstoneTracker } from './tombstone-tracker.ts';
 import { Donor } from './transfer/donor.ts';
 import { MarkerFetcher } from './transfer/marker-fetcher.ts';
 import type { TransferClient } from './transfer/transfer-client.ts';
 import type { PeerLink } from './transport/peer-link.ts';
 import type { BootstrapRecord, Hello, PolicyReport, Transport } from './transport/transport.ts';
-import { ExpiryCoordinator } from './maintenance/expiry.ts';
-import { computeWindowBounds } from './maintenance/retention.ts';
-import { DuplicateMarker } from './maintenance/duplicate-marker.ts';
-import { SegmentBuilder } from './maintenance/segment-builder.ts';
-import { Packer } from './maintenance/packer.ts';
-import { IngestMonitor } from './maintenance/ingest-monitor.ts';
-import { RunIndexer } from './maintenance/run-indexer.ts';
-import { ScanIndexer } from './maintenance/scan-indexer.ts';
-import { Scrubber } from './maintenance/scrub.ts';
-import type { DiskSpaceMonitor } from './maintenance/disk-space-monitor.ts';
-import type { TrimGuard } from './maintenance/retention.ts';
-import { TracePurger } from './maintenance/trace-purger.ts';
-import { version } from '../common/version.ts';
-import { TombstoneTracker } from './tombstone-tracker.ts';
-import type { FilteredLog } from './filtered-log.ts';
 import { UnpurgedBlockTracker } from './unpurged-blocks.ts';
-import type { PolicyFlags } from './policy/policy-conflicts.ts';
-import { PolicyGuard, readDurablePolicy } from './policy/policy-guard.ts';
-import { type ArchiveRetention, SharedSettings } from './policy/shared-settings.ts';
 
 /** The components that exist from startup, even before the node belongs to a cluster. */
 export interface NodeContext {
@@ -111,6 +112,7 @@ export interface NodeContext {
   readonly transport: Transport;
   readonly link: PeerLink;
   readonly peers: PeerRegistry;
+  readonly linkMap: LinkMap;
   readonly addresses: AddressBook;
   readonly transferClient: TransferClient;
   /** Stops the node with the given error. */
@@ -156,6 +158,7 @@ export class LogGroup {
   readonly policy: PolicyGuard;
   readonly settings: SharedSettings;
   readonly stopCoordinator: StopCoordinator;
+  readonly readiness: Readiness;
   readonly history: ClusterHistory;
   readonly requestRouter: LeaderRequestRouter;
   readonly markerFetcher: MarkerFetcher;
@@ -196,15 +199,28 @@ export class LogGroup {
       lookup: async (trace) => localWrites.readSource?.localLog.lookup(trace, unlimited) ?? [],
     });
     this.requestRouter = new LeaderRequestRouter({ ...context, ...platform, replica });
-    const sharedDeps = { ...context, ...platform, replica, requestRouter: this.requestRouter };
+    this.readiness = new Readiness({
+      ...context,
+      ...platform,
+      ...components,
+      isShuttingDown: () => this.#isShuttingDown,
+      isReplayed: () => this.#isReplayed,
+    });
+    const quorumGuard = new QuorumGuard({
+      ...context,
+      ...platform,
+      replica,
+      isReady: () => this.notReadyReason === null,
+      getPermitHolders: () => this.stopCoordinator.permitHolders,
+    });
+    const sharedDeps = { ...context, ...platform, replica, requestRouter: this.requestRouter, quorumGuard };
     this.membership = new MembershipManager({ ...sharedDeps, localWrites });
     this.modeSwitch = new ModeSwitch({ ...sharedDeps, metadata });
     this.settings = new SharedSettings({ ...sharedDeps, metadata });
     this.policy = new PolicyGuard({ ...sharedDeps, metadata, localWrites, settings: this.settings });
     this.leadership = new LeadershipManager(sharedDeps);
     const { leadership } = this;
-    const isReady = (): boolean => this.notReadyReason === null;
-    this.stopCoordinator = new StopCoordinator({ ...sharedDeps, leadership, isReady, broadcastReport });
+    this.stopCoordinator = new StopCoordinator({ ...sharedDeps, leadership, broadcastReport });
     this.leaderHealth = new LeaderHealthMonitor({ ...sharedDeps, leadership, expiry });
     const isBusy = (): boolean => exportQueue.isOverloaded || log.stagedBytes > limits.scrubYieldBytes;
     const isUnpurged = (block: LogIndex): boolean => unpurgedBlocks.has(block);
@@ -366,6 +382,7 @@ export class LogGroup {
         getCommonFormatLevel: (peer) =>
           Math.min(context.formats.newest, context.peers.get(peer)?.hello.formats.newest ?? 0),
       }),
+      getReportedLastIndex: (peer) => context.peers.get(toNodeId(peer))?.report?.vitals?.last ?? emptyLog.index,
       getLocalLogEnd: () => localWrites.end,
       onMembershipChange: () => group?.onMembershipChange(),
       onLeaderChange: history.onLeaderChange,
@@ -427,41 +444,7 @@ export class LogGroup {
 
   /** The reason why this node cannot serve clients with the guarantees of its mode, or null if it can. */
   get notReadyReason(): string | null {
-    const { self, peers } = this.#context;
-    const { status, isCaughtUp } = this.replica;
-    const { configuration } = status.configuration;
-    // A learner is still catching up, and a removed node receives no new entries.
-    if (!isVoter(configuration, self)) {
-      // A newly added node learns of its membership from the log, so it must catch up first.
-      const isBehind = status.applied === 0 || (status.leader !== null && !isCaughtUp);
-      return hasMember(configuration, self) || isBehind
-        ? 'this node is catching up with the log and will then be promoted to voter'
-        : 'this node is not a member of the cluster: add it with `quorate cluster add`, or stop it and delete its data directory';
-    }
-    if (this.#isShuttingDown) return 'this node is stopping';
-    const catchingUpReason = 'this node is catching up with the log';
-    const rebuildingConsumer = this.#consumers.find((consumer) => consumer.isRebuilding);
-    const rebuildingReason =
-      rebuildingConsumer === undefined ? null : `this node is rebuilding its ${rebuildingConsumer.name}`;
-    // In AP mode, a node needs only its own disk.
-    if (this.localWrites.canAckLocally) return rebuildingReason ?? (this.#isReplayed ? null : catchingUpReason);
-    if (status.leader === null) return explainNoLeader(status, peers.recoveringNodes);
-    if (!this.#canReach(status.leader))
-      return `this node cannot reach the leader ${toNodeId(status.leader)}: check the network between them`;
-    if (rebuildingReason !== null) return rebuildingReason;
-    if (!isCaughtUp) return catchingUpReason;
-    return this.localWrites.isUndrained && this.localWrites.mode === 'cp'
-      ? `this node is replicating spans that it accepted in ap mode (${this.localWrites.unreplicated.spans} remaining)`
-      : null;
-  }
-
-  /**
-   * Whether this node can send to the leader. In an asymmetric partition it may receive the leader's messages but be
-   * unable to send, so forwarded writes and reads would time out.
-   */
-  #canReach(leader: ReplicaId): boolean {
-    const { self, peers } = this.#context;
-    return leader === self || peers.get(toNodeId(leader))?.connected === true;
+    return this.readiness.reason;
   }
 
   /** Verifies a block from a peer. A corrupt block must not enter the log, where every node would fail on it. */
@@ -519,6 +502,7 @@ export class LogGroup {
     const { self, formats, peers, diskMonitor } = this.#context;
     raiseFormatLevel(this.replica, { ...this.#context, self: { replica: self, version, formats } });
     adoptLeaderFormatLevel(this.replica, peers);
+    this.readiness.stallMonitor.poll();
     this.settings.poll();
     this.policy.poll();
     this.membership.replaceLostDisks();
@@ -580,7 +564,7 @@ export class LogGroup {
 
   /** How long commits have been stalled from this node's perspective, or null if they are not. */
   get stalledMs(): number | null {
-    return this.history.getStalledMs((leader) => this.#canReach(leader));
+    return this.history.getStalledMs((leader) => this.readiness.canReach(leader));
   }
 
   /**

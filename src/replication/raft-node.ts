@@ -12,38 +12,41 @@ import {
 } from '../common/limits.ts';
 import type { Logger } from '../common/logger.ts';
 import type { LeaderSettings } from '../common/safety-policy.ts';
+import { version } from '../common/version.ts';
+import type { Platform } from '../platform/platform.ts';
+import { hasMember } from '../raft/configuration.ts';
+import { type FormatRange, minFormatLevelForPolicy, supportedFormatLevels } from '../raft/format-level.ts';
+import { asBootId, asIndex, type Entry, type EntryRef, type NodeId, toNodeId, toReplicaId } from '../raft/types.ts';
+import { ArchiveJournal } from '../store/log/archive-journal.ts';
+import { withPurgedPayload } from '../store/log/entry.ts';
+import { LogReader } from '../store/log/log-reader.ts';
+import { TombstoneJournal } from '../store/log/tombstone-journal.ts';
+import { SegmentCache } from '../store/segments/segment-cache.ts';
+import type { TombstoneSet } from '../store/tombstone-set.ts';
+import { type DataDirectory, openDataDirectory } from './data-directory.ts';
+import { FilteredLog } from './filtered-log.ts';
+import { LogGroupStarter, type LogGroupStarterOptions } from './log-group-starter.ts';
+import type { LogGroup, LogGroupOptions, NodeContext } from './log-group.ts';
+import { DiskSpaceMonitor } from './maintenance/disk-space-monitor.ts';
 import { KnownFaults } from './maintenance/known-faults.ts';
 import { AckLatencyTracker } from './membership/ack-times.ts';
+import { LinkMap } from './membership/link-map.ts';
 import { AddressBook } from './membership/member-addresses.ts';
 import { PeerRegistry, type PeerReport } from './membership/peers.ts';
-import type { Platform } from '../platform/platform.ts';
-import { type FormatRange, minFormatLevelForPolicy, supportedFormatLevels } from '../raft/format-level.ts';
-import { asBootId, asIndex, type Entry, type EntryRef, type NodeId, toReplicaId } from '../raft/types.ts';
-import { withPurgedPayload } from '../store/log/entry.ts';
-import { TombstoneJournal } from '../store/log/tombstone-journal.ts';
-import { ArchiveJournal } from '../store/log/archive-journal.ts';
-import type { TombstoneSet } from '../store/tombstone-set.ts';
-import { LogReader } from '../store/log/log-reader.ts';
+import { emptyPolicy, type PolicyFlags } from './policy/policy-conflicts.ts';
+import type { ArchiveRetention } from './policy/shared-settings.ts';
 import { TransferClient } from './transfer/transfer-client.ts';
 import { PeerLink } from './transport/peer-link.ts';
 import {
   type Hello,
-  unknownPurgeStatus,
-  noUnreplicatedSpans,
-  protocolVersion,
-  type PeerRejection,
-  type Transport,
   type NodeStats,
+  noUnreplicatedSpans,
+  type PeerRejection,
+  protocolVersion,
+  type Transport,
+  truncateLongString,
+  unknownPurgeStatus,
 } from './transport/transport.ts';
-import { DiskSpaceMonitor } from './maintenance/disk-space-monitor.ts';
-import { SegmentCache } from '../store/segments/segment-cache.ts';
-import { version } from '../common/version.ts';
-import { type DataDirectory, openDataDirectory } from './data-directory.ts';
-import { LogGroupStarter, type LogGroupStarterOptions } from './log-group-starter.ts';
-import type { LogGroup, LogGroupOptions, NodeContext } from './log-group.ts';
-import { FilteredLog } from './filtered-log.ts';
-import { emptyPolicy, type PolicyFlags } from './policy/policy-conflicts.ts';
-import type { ArchiveRetention } from './policy/shared-settings.ts';
 
 export interface RaftNodeOptions extends LogGroupStarterOptions {
   readonly platform: Platform;
@@ -159,8 +162,9 @@ export class RaftNode {
       transport,
       link,
       peers,
+      linkMap: new LinkMap({ node, transport, peers }),
       addresses,
-      transferClient: new TransferClient({ platform, limits: effectiveLimits, bootId, link, peers }),
+      transferClient: new TransferClient({ platform, limits: effectiveLimits, bootId, link, transport, peers }),
       fatal,
     };
     this.#starter = new LogGroupStarter(this.context, options, () => this.#broadcastReport());
@@ -325,12 +329,16 @@ export class RaftNode {
    */
   async #serveEntry(node: NodeId, ref: EntryRef): Promise<void> {
     const { log, logReader, link } = this.context;
+    // The peer repeats its request at fixed intervals, however long the response takes.
+    const key = `entry ${ref.hash}`;
+    if (link.isInTransit(node, key)) return;
     const entry = await logReader.handleFetch(ref).catch(this.#fatal);
     if (entry === undefined || this.#stopped) return;
     const { base } = log;
-    if (entry === null && base !== null && ref.index <= base.position.index) link.send(node, { kind: 'trimmed', base });
-    else if (entry === null) link.send(node, { kind: 'lacking', index: ref.index, hash: ref.hash });
-    else link.send(node, { kind: 'fetched', entry }, 'bulk');
+    if (entry !== null) link.sendUnlessInTransit(node, key, { kind: 'fetched', entry });
+    else if (base !== null && ref.index <= base.position.index)
+      link.sendUnlessInTransit(node, `base ${base.position.index}`, { kind: 'trimmed', base });
+    else link.send(node, { kind: 'lacking', index: ref.index, hash: ref.hash });
   }
 
   #poll(): void {
@@ -346,11 +354,20 @@ export class RaftNode {
     const report = this.#buildReport();
     this.#lastReport = report;
     const policy = this.group?.policyReport;
+    const committed = this.group?.replica.committedConfiguration;
     for (const member of addresses.preferredByNode.keys()) {
       if (member === this.#options.node) continue;
-      const echo = peers.get(member)?.report?.timestamp;
-      const canReadPolicy = (peers.get(member)?.hello.formats.newest ?? 0) >= minFormatLevelForPolicy;
-      link.send(member, { ...report, ...(echo && { echo }), ...(canReadPolicy && policy && { policy }) });
+      const peer = peers.get(member);
+      const echo = peer?.report?.timestamp;
+      const canReadPolicy = (peer?.hello.formats.newest ?? 0) >= minFormatLevelForPolicy;
+      const isUnlisted =
+        peer !== undefined && committed !== undefined && !hasMember(committed.configuration, peer.hello.replica);
+      link.send(member, {
+        ...report,
+        ...(echo && { echo }),
+        ...(canReadPolicy && policy && { policy }),
+        ...(isUnlisted && { unlistedAt: committed.index }),
+      });
     }
   }
 
@@ -366,10 +383,15 @@ export class RaftNode {
     const faultyFiles = this.context.knownFaults.archiveFaults.slice(0, maxReportedFaults).map(({ name }) => name);
     const replicaStatus = this.group?.replica.status;
     const stateTransfer = this.#starter.transferProgress;
+    const { notReadyReason } = this;
+    const { brokenLinks } = this.#options.transport;
     return {
       kind: 'report',
       applied: replicaStatus?.applied ?? asIndex(0),
-      ready: this.notReadyReason === null,
+      ready: notReadyReason === null,
+      ...(notReadyReason !== null && { waiting: truncateLongString(notReadyReason) }),
+      ...(brokenLinks.length > 0 && { brokenLinks }),
+      ...(replicaStatus?.leader != null && { leader: toNodeId(replicaStatus.leader) }),
       recovering: (replicaStatus?.lostTail ?? null) !== null,
       hardStateCounter: hardState.counter,
       ...(this.group?.leaderHealth.report ?? { writeMicros: null, space: diskMonitor.level, handOver: null }),

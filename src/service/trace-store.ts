@@ -4,14 +4,15 @@
  */
 import type { ArchiveReader, ReadableArchive } from '../archive/archive-reader.ts';
 import { getAppliedArchiveState } from '../archive/archive-state.ts';
-import { Archive } from '../archive/archive.ts';
 import type { ArchiveOptions } from '../archive/archiver.ts';
+import { Archive } from '../archive/archive.ts';
 import { listLostFiles, mapRemovedFiles } from '../archive/coverage.ts';
 import { listUnadoptableFiles, PendingFiles } from '../archive/take-over/unadopted-files.ts';
 import { listSkippedFiles } from '../common/archive-faults.ts';
 import { QuorateError } from '../common/errors.ts';
 import { type Gap, mergeGaps, paginate, requireReachableArchive, toFaultGaps } from '../common/gaps.ts';
 import type { LogPolicy } from '../common/log-policy.ts';
+import { defaultTenant } from '../common/tenants.ts';
 import type { ReadAccess } from '../otlp/services.ts';
 import type { Executor } from '../platform/executor.ts';
 import type { Limiter, Semaphore } from '../platform/semaphore.ts';
@@ -22,6 +23,8 @@ import { emptyLog, type NodeId, toNodeId } from '../raft/types.ts';
 import { ClusterAdmin } from '../replication/cluster-admin.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import { RaftNode, type RaftNodeOptions } from '../replication/raft-node.ts';
+import type { ProposalOutcome } from '../replication/replica/proposals.ts';
+import { AlertService } from './alerts/alert-service.ts';
 import {
   type ArchiveLookupRequest,
   createArchiveUnreadableError,
@@ -31,13 +34,12 @@ import {
   type ArchiveLookupDeps,
   missingArchiveReader,
 } from './archive/archive-lookup.ts';
-import { AlertService } from './alerts/alert-service.ts';
-import { ChangeService } from './changes/change-service.ts';
 import { ChangePublisher } from './changes/change-publisher.ts';
-import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './views/consistency.ts';
+import { ChangeService } from './changes/change-service.ts';
 import { DeletionService } from './deletion/deletions.ts';
 import { EventReader, EventFeed } from './events.ts';
 import { type ExportSource, IngestBatcher, type LogsWriteResult, type WriteResult } from './ingest.ts';
+import { LookupArenaPool } from './lookup-arena-pool.ts';
 import {
   createLargeLookupSemaphore,
   lookUpTrace,
@@ -46,16 +48,14 @@ import {
   type PageCursor,
   type TraceLookupPage,
 } from './lookup.ts';
-import { LookupArenaPool } from './lookup-arena-pool.ts';
-import type { QueryControl } from './views/long-query.ts';
-import { createNodeBehindError } from './views/pinned-logs.ts';
+import { createPolicyFlagSource, type PolicyOptions } from './policy-flags.ts';
 import { ReadResources } from './read-resources.ts';
-import { ReadViewFactory } from './views/read-views.ts';
 import { SearchService, type CombinedTrace, type CombinedTraceOptions } from './searches.ts';
 import { StatisticsService } from './statistics.ts';
-import { defaultTenant } from '../common/tenants.ts';
-import type { ProposalOutcome } from '../replication/replica/proposals.ts';
-import { createPolicyFlagSource, type PolicyOptions } from './policy-flags.ts';
+import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './views/consistency.ts';
+import type { QueryControl } from './views/long-query.ts';
+import { createNodeBehindError } from './views/pinned-logs.ts';
+import { ReadViewFactory } from './views/read-views.ts';
 
 export interface TraceStoreOptions extends Omit<RaftNodeOptions, 'getPolicyFlags' | 'archiveRetention'>, PolicyOptions {
   /** Which log records this node accepts. The default is `events`. */
@@ -264,8 +264,12 @@ export class TraceStore {
     const policyError = group.policy.getError();
     if (policyError !== null) return policyError;
     if (group.replica.isLeaderless && !group.localWrites.canAckLocally) return group.replica.createUnavailableError();
+    // In AP mode, an export needs only the disk.
+    const { stallMonitor } = group.readiness;
+    if (stallMonitor.kind === 'sync' || (stallMonitor.kind !== null && !group.localWrites.canAckLocally))
+      return this.#stallError;
     if (!this.#ingest.shouldShed(tenant)) return null;
-    if (!this.ready) return group.replica.createUnavailableError();
+    if (!this.ready) return this.unconfirmedWriteError;
     return new QuorateError('overloaded', 'too many exports are queued on this node: retry later', {
       limit: 'queueWaitMsMax',
     });
@@ -274,7 +278,17 @@ export class TraceStore {
   /** The error for a write that was not confirmed in time. The write may still be stored. */
   get unconfirmedWriteError(): QuorateError {
     const { group } = this.#node;
-    return group?.policy.getError() ?? group?.replica.createUnavailableError() ?? this.#node.noClusterError;
+    return (
+      group?.policy.getError() ??
+      this.#stallError ??
+      group?.replica.createUnavailableError() ??
+      this.#node.noClusterError
+    );
+  }
+
+  get #stallError(): QuorateError | null {
+    const reason = this.#node.group?.readiness.stallMonitor.reason ?? null;
+    return reason === null ? null : new QuorateError('unavailable', `${reason}. Retry the export on another node`);
   }
 
   /** Stores an ExportTraceServiceRequest. See `IngestBatcher.write`. */

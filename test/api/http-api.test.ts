@@ -2,8 +2,8 @@
 import { connect } from 'node:net';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { Route } from '../../src/api/v1/route.ts';
 import { routes } from '../../src/api/v1/routes.ts';
+import type { Route } from '../../src/api/v1/route.ts';
 import { limits } from '../../src/common/limits.ts';
 import { silentLogger } from '../../src/common/logger.ts';
 import { type BufferedResponse, HttpClient, type HttpRequest } from '../support/http.ts';
@@ -339,14 +339,8 @@ describe('POST /api/v1/cluster/leader', () => {
 
   test.each([
     ['a transfer to the current leader', '{"to":"n1"}', 409, 'conflict', 'n1 is already the leader'],
-    ['a transfer when there is no other voter', '{}', 409, 'conflict', /^no other voter is ready to become leader/],
-    [
-      'a transfer without a body when there is no other voter',
-      undefined,
-      409,
-      'conflict',
-      /^no other voter is ready to become leader/,
-    ],
+    ['a transfer when there is no other voter', '{}', 409, 'conflict', /^there is no other voter/],
+    ['a transfer without a body when there is no other voter', undefined, 409, 'conflict', /^there is no other voter/],
     [
       'a transfer to a non-member',
       '{"to":"n9"}',

@@ -1,12 +1,11 @@
 /** Runs the commands as a user would, against a mock node with scripted responses. */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
-import { createServer } from 'node:http';
-import type { IncomingMessage, Server } from 'node:http';
+import { createServer, type IncomingMessage, type Server } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { version } from '../../src/common/version.ts';
 import { afterEach, describe, expect, it } from 'vitest';
+import { version } from '../../src/common/version.ts';
 import { invalidTraceIdMessage } from '../../src/otlp/trace-id.ts';
 import { encodeSpansAsExport } from '../otlp/bytes.ts';
 import { deepTest, sampleCases } from '../support/depth.ts';
@@ -354,6 +353,21 @@ describe('quorate cluster status', () => {
     expect((await runCli(['cluster', 'remove', 'n2', '--force', '--url', url])).stdout).toContain('`quorate export`');
   });
 
+  it('prints why a member is not ready, and each broken link with its last error', async () => {
+    const members = [n1, { ...n2, ready: false, waiting: 'its disk hangs' }, n3];
+    const brokenLinks = [
+      { from: 'n1', to: 'n3', channel: 'control', error: 'connect ECONNREFUSED' },
+      { from: 'n2', to: 'n1', channel: 'bulk', error: 'no data received' },
+    ];
+    const { url } = await startMockNode({ status: 200, body: { ...status, members, brokenLinks } });
+    const { stdout } = await runCli(['cluster', 'status', '--url', url]);
+    expect(stdout.split('\n\n')[2]?.split('\n')).toEqual([
+      'n2 is not ready: its disk hangs',
+      'broken link: n1 cannot reach n3 (connect ECONNREFUSED)',
+      'broken link: n2 cannot send log entries to n1 (no data received)',
+    ]);
+  });
+
   it('prints the leader and the progress of each member', async () => {
     const health = {
       disk: { freeBytes: 1.5 * 2 ** 30, totalBytes: 36 * 2 ** 30, level: 'low' },
@@ -691,6 +705,18 @@ describe('quorate cluster add, replace and remove', () => {
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });
     expect(stdout).toBe(`${summary}; voters: n1, n2, n3, catching up: n4\n`);
     expect([requests[0]?.method, requests[0]?.url, bodies]).toEqual([method, path, expectedBody]);
+  });
+
+  it('waits for a node that is still starting, and then adds it', async () => {
+    const { url, requests } = await startMockNode(
+      { status: 409, body: { error: { code: 'conflict', message: 'n4 is not connected to the leader' } } },
+      { status: 200, body: { members: [], applicants: [] } },
+      { status: 200, body: { members: [], applicants: [{ id: 'n4' }] } },
+      { status: 200, body: changed },
+    );
+    const { code, stderr } = await runCli(['cluster', 'add', 'n4', '--url', url]);
+    expect({ code, stderr }).toEqual({ code: 0, stderr: 'waiting up to 30s for n4 to connect\n' });
+    expect(requests.map(({ method }) => method)).toEqual(['POST', 'GET', 'GET', 'POST']);
   });
 
   it('prints a rejection as a single line', async () => {

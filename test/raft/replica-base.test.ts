@@ -18,16 +18,18 @@ import {
   type EntryKind,
   type LogPosition,
 } from '../../src/raft/types.ts';
-import { LogMetadataTracker } from '../../src/store/log/log-metadata.ts';
-import { LogReader } from '../../src/store/log/log-reader.ts';
 import { Replica } from '../../src/replication/replica/replica.ts';
+import { failedDelivery } from '../../src/replication/transport/delivery.ts';
+import { PeerLink } from '../../src/replication/transport/peer-link.ts';
 import { BlockLog } from '../../src/store/log/block-log.ts';
 import { encodeConfiguration } from '../../src/store/log/configuration-record.ts';
 import { hashPayload, getPosition, sealEntry } from '../../src/store/log/entry.ts';
 import { HardStateFile, hardStateSlots } from '../../src/store/log/hard-state.ts';
+import { LogMetadataTracker } from '../../src/store/log/log-metadata.ts';
+import { LogReader } from '../../src/store/log/log-reader.ts';
 import { encodeTrim } from '../../src/store/log/trim-record.ts';
-import { createTestConsumer } from '../support/log-consumer.ts';
 import { SimulatedMachine } from '../store/simulated-machine.ts';
+import { createTestConsumer } from '../support/log-consumer.ts';
 
 const [n1, n2, n3, n4] = ['n1#a', 'n2#b', 'n3#c', 'n4#d'].map(asReplicaId) as [never, never, never, never];
 const bootstrapConfiguration = createVoterConfiguration([n1, n2, n3]);
@@ -127,7 +129,8 @@ class Follower {
         onMembershipChange: () => undefined,
         onLeaderChange: () => undefined,
         onFormatLevelChange: () => undefined,
-        link: { send: () => false },
+        link: new PeerLink({ send: () => false, trackBulk: () => failedDelivery }),
+        getReportedLastIndex: () => emptyLog.index,
         fatal,
       });
     });

@@ -3,6 +3,7 @@
  * disk may be stalled (rule G2 in docs/protocol.md, invariant L4 in test/sim/invariants.ts, bug l3 in known-bugs.ts).
  */
 import { describe, expect, test } from 'vitest';
+import { asReplicaId } from '../../src/raft/types.ts';
 import {
   appendAccepted,
   appendRequest,
@@ -57,6 +58,36 @@ test('remains the leader while entries occasionally commit, regardless of the ba
     replica.step(appendAccepted({ from: '2', term, match }));
   }
   expect(replica.raft).toMatchObject({ role: 'leader', commit: 4 });
+});
+
+describe('while a large entry is being transmitted', () => {
+  test.each([
+    { scenario: 'one follower of two confirms bytes', voterCount: 3, confirming: ['2'], role: 'leader' },
+    { scenario: 'two followers of four confirm bytes', voterCount: 5, confirming: ['2', '3'], role: 'leader' },
+    { scenario: 'one follower of four confirms bytes', voterCount: 5, confirming: ['2'], role: 'follower' },
+  ])('is a $role after the stall timeout if $scenario', ({ voterCount, confirming, role }) => {
+    const { replica } = createEstablishedLeader({}, voterCount);
+    replica.propose('a');
+    persist(replica);
+    for (let round = 0; round < 3; round += 1) {
+      tickWithHeartbeats(replica, stallTimeoutTicks / 2);
+      if (replica.raft.role !== 'leader') break;
+      for (const peer of confirming) replica.raft.reportBytesConfirmed(asReplicaId(peer));
+    }
+    expect(replica.raft.role === 'leader' ? 'leader' : 'follower').toBe(role);
+  });
+
+  test('steps down two election timeouts after the last confirmation', () => {
+    const { replica } = createLeader();
+    replica.propose('a');
+    persist(replica);
+    tickWithHeartbeats(replica, stallTimeoutTicks - 1);
+    replica.raft.reportBytesConfirmed(asReplicaId('2'));
+    tickWithHeartbeats(replica, stallTimeoutTicks - 1);
+    expect(replica.raft.role).toBe('leader');
+    tickWithHeartbeats(replica, 1);
+    expect(replica.raft.role).toBe('follower');
+  });
 });
 
 test('does not count idle time as a stall', () => {

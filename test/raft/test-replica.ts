@@ -9,10 +9,10 @@
  */
 import { type ConfigurationChange, createVoterConfiguration } from '../../src/raft/configuration.ts';
 import { decodeFormatLevel, supportedFormatLevels, type StoredFormatLevel } from '../../src/raft/format-level.ts';
-import type { Message } from '../../src/raft/message.ts';
-import type { InflightLimits } from '../../src/raft/progress.ts';
 import { RaftLog } from '../../src/raft/log.ts';
+import type { Message } from '../../src/raft/message.ts';
 import type { ChangeResult, Proposal, ProposeResult, TransferResult } from '../../src/raft/options.ts';
+import type { InflightLimits } from '../../src/raft/progress.ts';
 import { Raft } from '../../src/raft/raft.ts';
 import {
   asBootId,
@@ -65,6 +65,7 @@ export interface TestReplicaOptions {
   readonly inflightLimits: InflightLimits;
   readonly maxAppendEntries: number;
   readonly maxAppendBytes: number;
+  readonly maxProbeBytes: number;
   readonly maxUncommittedBytes: number;
   readonly maxUnsyncedBytes: number;
   readonly minElectionTicks: number;
@@ -78,6 +79,7 @@ export const defaultOptions: TestReplicaOptions = {
   inflightLimits: { maxMessages: 8, maxBytes: 2 ** 24 },
   maxAppendEntries: 8,
   maxAppendBytes: 2 ** 20,
+  maxProbeBytes: 2 ** 20,
   maxUncommittedBytes: 2 ** 26,
   maxUnsyncedBytes: 2 ** 26,
   minElectionTicks: 3,

@@ -5,6 +5,7 @@ import { readRecoverySource } from '../../src/recovery/recovery-source.ts';
 import { verifyDirectory } from '../../src/recovery/verify-directory.ts';
 import { localStoreNames } from '../../src/replication/ap/local-log.ts';
 import { Replica } from '../../src/replication/replica/replica.ts';
+import { failedDelivery } from '../../src/replication/transport/delivery.ts';
 import type { Finding } from '../../src/store/finding.ts';
 import { StoreCluster } from '../service/store-cluster.ts';
 import { decodeTestSpans, encodeTestExport, makeTraceId, type TestSpan } from '../store/export-fixtures.ts';
@@ -25,7 +26,7 @@ async function createCrashedCluster({ deletedTrace, spans }: CrashOptions = {}):
   await cluster.runFor(1_000);
   const [node] = cluster.nodes;
   // The node still follows the Raft log, but cannot add its blocks to it.
-  const spy = vi.spyOn(Replica.prototype, 'sendLocalBlock').mockReturnValue(false);
+  const spy = vi.spyOn(Replica.prototype, 'sendLocalBlock').mockReturnValue(failedDelivery);
   onTestFinished(() => spy.mockRestore());
   await cluster.write(node, [1, 2]);
   if (spans !== undefined) await cluster.scheduler.complete(node.runningStore.write(encodeTestExport(spans)));

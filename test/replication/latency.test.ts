@@ -100,13 +100,14 @@ describe('when nearby nodes commit continuously without a distant one', () => {
     const { leader, follower } = await fixture.start();
     const getLagMs = (): number | null | undefined =>
       leader.runningStore.cluster.status.members.find(({ id }) => id === follower.id)?.lagMs;
+    const periodMs = 1_000;
     fixture.distantNodes.add(follower.id);
     fixture.startWriting(leader);
-    await fixture.cluster.runFor(2 * limits.stopLagMs);
-    expect(getLagMs()).toBeLessThan(limits.stopLagMs / 2);
+    await fixture.cluster.runFor(2 * periodMs);
+    expect(getLagMs()).toBeLessThan(periodMs / 2);
     follower.crash();
-    await fixture.cluster.runFor(limits.stopLagMs + roundTripMs);
-    expect(getLagMs()).toBeGreaterThan(limits.stopLagMs);
+    await fixture.cluster.runFor(periodMs + roundTripMs);
+    expect(getLagMs()).toBeGreaterThan(periodMs);
   });
 
   test('a distant learner is promoted', async () => {

@@ -96,12 +96,12 @@ describe('a follower', () => {
   test('with only its reserve left still accepts a membership change', async () => {
     const fixture = await startClusterWithBallast();
     const { cluster, leader, followers } = fixture;
-    const [full, healthy] = followers;
+    const [full] = followers;
     fill(full, reserveBytes);
     await cluster.runFor(1_000);
     const flushes = full.disk.keyValue('index').history.length;
     await cluster.scheduler.complete(
-      leader.runningStore.cluster.changeMembers({ kind: 'remove', node: healthy.id, replaces: null, expected: null }),
+      leader.runningStore.cluster.changeMembers({ kind: 'remove', node: full.id, replaces: null, expected: null }),
     );
     await cluster.runUntil(
       () => full.runningStore.cluster.replicaStatus?.configuration.configuration.voters.length === 2,

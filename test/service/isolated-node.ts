@@ -3,12 +3,13 @@ import { type ClientLimits, limits } from '../../src/common/limits.ts';
 import { silentLogger } from '../../src/common/logger.ts';
 import { createVoterConfiguration } from '../../src/raft/configuration.ts';
 import { asIndex, asNodeId, asReplicaId, asTerm, emptyLog, type Entry } from '../../src/raft/types.ts';
+import { type Delivery, failedDelivery } from '../../src/replication/transport/delivery.ts';
+import type { Hello, Transport, TransportHandlers } from '../../src/replication/transport/transport.ts';
+import { TraceStore } from '../../src/service/trace-store.ts';
 import { BlockLog } from '../../src/store/log/block-log.ts';
 import { type HardState, HardStateFile, hardStateSlots } from '../../src/store/log/hard-state.ts';
-import { TraceStore } from '../../src/service/trace-store.ts';
-import type { Hello, Transport, TransportHandlers } from '../../src/replication/transport/transport.ts';
-import { createTestConsumer } from '../support/log-consumer.ts';
 import { SimulatedMachine } from '../store/simulated-machine.ts';
+import { createTestConsumer } from '../support/log-consumer.ts';
 
 export const voters = ['n1#i1', 'n2#i2', 'n3#i3'].map((voter) => asReplicaId(voter));
 /** `promised` is the durable tail, and `own` is the end of the local log. */
@@ -28,6 +29,7 @@ export const initialHardState: HardState = {
 
 /** A transport without peers. Tests inject events through `handlers`. */
 class IsolatedTransport implements Transport {
+  readonly brokenLinks = [];
   handlers: TransportHandlers | null = null;
   /** Returns the node's hello message. Throws until the node has started. */
   hello: () => Hello = () => {
@@ -40,6 +42,12 @@ class IsolatedTransport implements Transport {
   }
   send(): boolean {
     return false;
+  }
+  trackBulk(): Delivery {
+    return failedDelivery;
+  }
+  getReceivedBulkBytes(): number {
+    return 0;
   }
   setPeers(): void {}
   onHelloChanged(): void {}

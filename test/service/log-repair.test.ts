@@ -3,9 +3,9 @@
  * and lead (rule A4 in docs/protocol.md, and invariant X4 in test/sim/invariants.ts). The "verified tail" is the end of
  * the log that a node checks at startup.
  */
-import { baseKey, entryKey } from '../../src/store/log/log-keys.ts';
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
+import { baseKey, entryKey } from '../../src/store/log/log-keys.ts';
 import { type ClusterNode, StoreCluster } from './store-cluster.ts';
 
 const traces = Array.from({ length: 12 }, (_, position) => position + 1);
@@ -94,7 +94,7 @@ describe.each(faults)('an old entry %s', (_, logVerifyBytes, injectFault) => {
     expect(late.store?.cluster.replicaStatus?.last).toBe(oldIndex - 1);
     expect(leader.store?.cluster.logRepairs).toEqual({ damaged: 1, repaired: 0 });
     expect(leader.logLines.filter((line) => line.startsWith('error'))).toEqual([
-      'error: no peer has provided an intact copy of a corrupt log entry; will retry. Make sure that all nodes are running',
+      'error: no peer has provided an intact copy of a corrupt log entry; will retry',
     ]);
     await cluster.start(third);
     await cluster.waitUntilCaughtUp();

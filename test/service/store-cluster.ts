@@ -8,21 +8,21 @@ import type { LeaderSettings } from '../../src/common/safety-policy.ts';
 import type { Codec } from '../../src/platform/codec.ts';
 import { type FormatRange, supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { asNodeId, type Mode, type NodeId } from '../../src/raft/types.ts';
-import { entryKey } from '../../src/store/log/log-keys.ts';
-import { type TraceReadResult, TraceStore } from '../../src/service/trace-store.ts';
 import { getMessageFormatLevel } from '../../src/replication/transport/message-level.ts';
 import type { Transport } from '../../src/replication/transport/transport.ts';
+import type { PolicyOptions } from '../../src/service/policy-flags.ts';
+import { type TraceReadResult, TraceStore } from '../../src/service/trace-store.ts';
+import { entryKey } from '../../src/store/log/log-keys.ts';
 import { ObservedTransport } from '../sim/links.ts';
 import { MessageLinks } from '../sim/message-links.ts';
 import { ClockSkew } from '../sim/platform/clock.ts';
 import { simCodec } from '../sim/platform/codec.ts';
 import { SimDiskState } from '../sim/platform/disk-state.ts';
-import { toByteKey } from '../sim/platform/sorted-byte-map.ts';
 import { bootSimPlatform, type SimPlatform } from '../sim/platform/platform.ts';
 import { SimRandom } from '../sim/platform/random.ts';
 import { SimScheduler } from '../sim/platform/scheduler.ts';
+import { toByteKey } from '../sim/platform/sorted-byte-map.ts';
 import { encodeTestExport, decodeTestSpans, makeTraceId } from '../store/export-fixtures.ts';
-import type { PolicyOptions } from '../../src/service/policy-flags.ts';
 
 /** The delay between two passes of the scrub. */
 export const scrubIntervalMs = 20_000;
@@ -176,6 +176,7 @@ type StoreOptions = Parameters<typeof TraceStore.open>[0];
 export interface StoreClusterOptions extends Pick<StoreOptions, 'tuning' | 'retention' | 'archive'> {
   /** The number of bytes at the end of each log that are verified when it is opened. */
   readonly logVerifyBytes: number;
+  readonly seed?: number;
   /** Creates a node's transport on each start. */
   readonly connect?: (node: ClusterNode, platform: SimPlatform) => Transport;
 }
@@ -202,6 +203,7 @@ export class StoreCluster {
 
   constructor({
     logVerifyBytes,
+    seed = 1,
     connect = ({ id }, { process }) => this.network.createTransport(id, process),
     tuning,
     retention,
@@ -212,7 +214,7 @@ export class StoreCluster {
     this.retention = retention;
     this.archive = archive;
     this.connect = connect;
-    this.random = new SimRandom(1);
+    this.random = new SimRandom(seed);
     this.network = new MessageLinks({
       scheduler: this.scheduler,
       random: this.random.fork('network'),

@@ -7,6 +7,7 @@ export const features = [
   'pack-transfer',
   'policy',
   'records',
+  'slow-links',
   'tenants',
 ] as const;
 export type Feature = (typeof features)[number];

@@ -159,9 +159,11 @@ export const invariants = {
   L1: 'When the faults end for a majority, its nodes become ready and converge, accept writes, and serve every read within a bounded time, regardless of the other nodes. When the faults end for all nodes, all nodes do so.',
   L2: 'A running node responds to a write, a read or a leadership transfer request within its deadline, regardless of other faults.',
   L3: 'There is no livelock: steps lead to a commit or let time pass, and every operation finishes.',
-  L4: 'A leader steps down when its oldest uncommitted entry has waited for two election timeouts, even if its heartbeats succeed. It also steps down when its own disk has completed no write for that long and it can accept no more entries. It then lets the other voters campaign first. Each time that this does not help, it waits longer before it steps down again.',
+  L4: 'A leader steps down when its oldest uncommitted entry has waited for two election timeouts without coming closer to a majority, even if its heartbeats succeed. It also steps down when its own disk has completed no write for that long and it can accept no more entries. It then lets the other voters campaign first. Each time that this does not help, it waits longer before it steps down again.',
   L5: 'A node stops on its own only after a failed write, when a majority rejects it, or when the cluster was recovered without it.',
   L6: 'A client receives either a result or one of the errors in docs/http.md, and never any other error.',
+  L7: 'A link that is 70% loaded recovers from a burst or an outage without an election, in the time that its spare bandwidth needs for the backlog.',
+  L8: 'A link carries at most 1.3 times the spans that must cross it, apart from heartbeats and reports.',
 } as const;
 
 export type InvariantName = keyof typeof invariants;

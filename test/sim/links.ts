@@ -4,7 +4,9 @@
  * streams.
  */
 import { asIndex, type NodeId } from '../../src/raft/types.ts';
+import type { Delivery } from '../../src/replication/transport/delivery.ts';
 import type {
+  BrokenLink,
   Channel,
   Hello,
   PeerMessage,
@@ -26,9 +28,17 @@ export interface NetworkFaults {
   readonly garblePpm: number;
   /** Maximum normal delay. One message in fifty takes up to ten times as long. */
   readonly maxDelayMs: number;
+  /** The bandwidth of each direction of each link. Only streams have one. */
+  readonly bytesPerMs: number;
 }
 
-export const noFaults: NetworkFaults = { lossPpm: 0, duplicatePpm: 0, garblePpm: 0, maxDelayMs: 4 };
+export const noFaults: NetworkFaults = {
+  lossPpm: 0,
+  duplicatePpm: 0,
+  garblePpm: 0,
+  maxDelayMs: 4,
+  bytesPerMs: Infinity,
+};
 
 export interface SimLinks {
   /** Creates the transport for one boot of a node. `join` is the node to contact if this one knows no members. */
@@ -89,6 +99,18 @@ export class ObservedTransport implements Transport {
     return sent;
   }
 
+  trackBulk(to: NodeId): Delivery {
+    return this.#inner.trackBulk(to);
+  }
+
+  getReceivedBulkBytes(from: NodeId): number {
+    return this.#inner.getReceivedBulkBytes(from);
+  }
+
+  get brokenLinks(): readonly BrokenLink[] {
+    return this.#inner.brokenLinks;
+  }
+
   setPeers(peers: ReadonlyMap<NodeId, readonly string[]>): void {
     this.#inner.setPeers(peers);
   }
@@ -118,6 +140,11 @@ export function refuseTransfers(inner: Transport): Transport {
         },
       }),
     send: (to, channel, message) => inner.send(to, channel, message),
+    trackBulk: (to) => inner.trackBulk(to),
+    getReceivedBulkBytes: (from) => inner.getReceivedBulkBytes(from),
+    get brokenLinks() {
+      return inner.brokenLinks;
+    },
     setPeers: (peers) => inner.setPeers(peers),
     onHelloChanged: () => inner.onHelloChanged(),
     close: () => inner.close(),

@@ -7,6 +7,8 @@
 import { limits } from '../../src/common/limits.ts';
 import type { NodeId } from '../../src/raft/types.ts';
 import { decodeMessage, encodeMessage, getPayloadBytes } from '../../src/replication/transport/codec.ts';
+import { completedDelivery, type Delivery, failedDelivery } from '../../src/replication/transport/delivery.ts';
+import { FrameError } from '../../src/replication/transport/frame-header.ts';
 import { FrameReader } from '../../src/replication/transport/frame.ts';
 import { checkFormatLevel } from '../../src/replication/transport/handshake.ts';
 import { getMessageFormatLevel } from '../../src/replication/transport/message-level.ts';
@@ -22,7 +24,6 @@ import { type CutKind, type NetworkFaults, noFaults, type SimLinks } from './lin
 import type { SimProcess } from './platform/process.ts';
 import type { SimRandom } from './platform/random.ts';
 import type { SimScheduler } from './platform/scheduler.ts';
-import { FrameError } from '../../src/replication/transport/frame-header.ts';
 
 /** On a link that blocks large messages, payloads up to this size still get through. */
 const maxSmallPayloadBytes = 256;
@@ -172,6 +173,7 @@ export class MessageLinks implements SimLinks {
 
 export class MessageTransport implements Transport {
   readonly node: NodeId;
+  readonly brokenLinks = [];
   blockedSinceMs: Map<NodeId, number> | undefined;
   readonly #network: MessageLinks;
   readonly #process: SimProcess;
@@ -238,6 +240,15 @@ export class MessageTransport implements Transport {
     if (peer === undefined || getMessageFormatLevel(message) > peer.#newestFormat) return false;
     this.#network.send(this, peer, channel, message);
     return true;
+  }
+
+  /** There is no send queue, so a lost message looks like one that its receiver has dropped. */
+  trackBulk(to: NodeId): Delivery {
+    return this.#peers.has(to) ? completedDelivery : failedDelivery;
+  }
+
+  getReceivedBulkBytes(): number {
+    return 0;
   }
 
   /** Does nothing: every running node is connected here, and `admit` decides whether it is accepted. */

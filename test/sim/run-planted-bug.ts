@@ -26,7 +26,15 @@ export function readPlantSeeds(): Record<string, number> {
 /** Some features are off unless the bug needs them, so that changes to their workloads do not invalidate its seed. */
 export function getFeatureOverrides({ needs = [] }: PlantedBug): FeatureOverrides {
   const needed = Object.fromEntries(needs.map((feature) => [feature, true]));
-  return { 'long-queries': false, 'pack-transfer': false, policy: false, records: false, tenants: false, ...needed };
+  return {
+    'long-queries': false,
+    'pack-transfer': false,
+    policy: false,
+    records: false,
+    'slow-links': false,
+    tenants: false,
+    ...needed,
+  };
 }
 
 /** Runs the bug's recorded seed, unless `overrides.options` selects other seeds. */

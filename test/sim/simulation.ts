@@ -7,21 +7,20 @@ import { limits } from '../../src/common/limits.ts';
 import type { Logger } from '../../src/common/logger.ts';
 import { supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { asIndex, asNodeId, type Mode, modes, type NodeId, toNodeId, toReplicaId } from '../../src/raft/types.ts';
-import { parseEntryKey } from '../../src/store/log/log-keys.ts';
 import type { PeerMessage, TransferRequest } from '../../src/replication/transport/transport.ts';
+import { parseEntryKey } from '../../src/store/log/log-keys.ts';
 import { checkHistory, HistoryRecorder } from '../support/history.ts';
-import { ConfigurationTracker } from './configuration-tracker.ts';
 import { ApChecker } from './ap-checker.ts';
-import { SimArchive } from './sim-archive.ts';
-import { PurgeChecker } from './purge-checker.ts';
-import { FaultAtlas } from './fault-atlas.ts';
 import { type ApObserver, type ClientTarget, finalCheckClient } from './client.ts';
-import { toSetName } from './export-request.ts';
+import { ConfigurationTracker } from './configuration-tracker.ts';
 import { CountedSpans } from './counted-spans.ts';
 import { scanTraceKeys } from './deleted-traces.ts';
 import type { PackChange } from './disk-view.ts';
+import { toSetName } from './export-request.ts';
+import { FaultAtlas } from './fault-atlas.ts';
 import type { FeatureOverrides } from './features.ts';
 import { checkReceivedFormat, checkWrittenFormat, drawOldFormats } from './format-levels.ts';
+import { Violation, createViolation, InvariantChecker } from './invariant-checker.ts';
 import type { InvariantName } from './invariants.ts';
 import { Journal, type TimedEvent } from './journal.ts';
 import type { SimLinks } from './links.ts';
@@ -31,10 +30,12 @@ import { Nemesis } from './nemesis.ts';
 import { listColumnCaches, segmentEvents } from './observed-segments.ts';
 import { checkEntriesPreserved, checkPackAllowed } from './pack-checker.ts';
 import { listIndexes } from './pack-view.ts';
-import { fromByteKey } from './platform/sorted-byte-map.ts';
 import type { SimProcess } from './platform/process.ts';
 import { SimRandom } from './platform/random.ts';
 import { SimScheduler } from './platform/scheduler.ts';
+import { fromByteKey } from './platform/sorted-byte-map.ts';
+import { PurgeChecker } from './purge-checker.ts';
+import { SimArchive } from './sim-archive.ts';
 import {
   type Boot,
   clockToleranceMs,
@@ -43,11 +44,11 @@ import {
   type SimRetention,
   SimNode,
 } from './sim-node.ts';
-import { isTransferring, TransferChecker } from './transfer-checker.ts';
-import { TcpLinks } from './tcp-links.ts';
-import { Violation, createViolation, InvariantChecker } from './invariant-checker.ts';
-import { SimWorkload } from './workload.ts';
 import { SimPolicy } from './sim-policy.ts';
+import { drawSlowLinkScenario, findSlowLinkViolation, runSlowLinkScenario } from './slow-links.ts';
+import { TcpLinks } from './tcp-links.ts';
+import { isTransferring, TransferChecker } from './transfer-checker.ts';
+import { SimWorkload } from './workload.ts';
 
 export interface SimulationOptions {
   readonly seed: number;
@@ -110,6 +111,7 @@ export const coverageMarks = [
   'expired read',
   'clock jump',
   'TCP transport',
+  'burst on a slow link',
   'majority-only convergence',
   'format upgrade',
   'local acknowledgment',
@@ -197,6 +199,8 @@ const minHealthTransferGapMs = 0.9 * limits.diskTransferIntervalMs;
  * Fraction of seeds that use the TCP transport. The others use the message-level network, which is faster and harsher.
  */
 const tcpShare = 0.15;
+/** Fraction of seeds that also check flow control on a link with limited bandwidth. */
+const slowLinkShare = 0.25;
 /** Fraction of the seeds without an upgrade that use AP mode at times. */
 const modesShare = 0.4;
 /** Fraction of seeds that start with old binaries, and perform a rolling upgrade before the faults begin. */
@@ -546,6 +550,7 @@ class Simulation {
 
   async run(): Promise<SimulationReport> {
     try {
+      await this.#checkSlowLink();
       for (const node of this.#nodes) node.start();
       await this.#runUntil(bootstrapTimeoutMs, 'the cluster to bootstrap', () =>
         this.#nodes.some(({ store }) => store?.cluster.replicaStatus?.leader != null),
@@ -592,6 +597,17 @@ class Simulation {
       throw this.#createFailure(error);
     }
     return this.#buildReport();
+  }
+
+  /** The traffic of the main run is too light to congest a link, so this check has a cluster of its own. */
+  async #checkSlowLink(): Promise<void> {
+    const random = this.#random.fork('slow link');
+    const isDrawn = random.chance(slowLinkShare);
+    if (!(this.#options.features?.['slow-links'] ?? isDrawn)) return;
+    this.#marks.add('burst on a slow link');
+    const scenario = drawSlowLinkScenario(random);
+    const violation = findSlowLinkViolation(await runSlowLinkScenario(scenario));
+    if (violation !== null) throw createViolation(`${violation} in ${JSON.stringify(scenario)}`);
   }
 
   /** Upgrades the initial members one at a time under load, while other members crash and restart. */

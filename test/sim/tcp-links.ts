@@ -5,7 +5,7 @@ import type { Transport } from '../../src/replication/transport/transport.ts';
 import { type CutKind, type NetworkFaults, noFaults, type SimLinks } from './links.ts';
 import { SimClock, type ClockSkew } from './platform/clock.ts';
 import type { CrashKind } from './platform/disk-io.ts';
-import { SimPipeNetwork } from './platform/pipe.ts';
+import { SimPipeNetwork, Wire } from './platform/pipe.ts';
 import type { SimProcess } from './platform/process.ts';
 import type { SimRandom } from './platform/random.ts';
 import type { SimScheduler } from './platform/scheduler.ts';
@@ -56,12 +56,12 @@ export class TcpLinks implements SimLinks {
     this.#pipes.heal();
   }
 
-  /** Streams never lose or duplicate data, so only the delay and the bit flips apply. */
+  /** Streams never lose or duplicate data, so only the delay, the bandwidth and the bit flips apply. */
   setFaults(faults: Partial<NetworkFaults>): void {
-    const { maxDelayMs, garblePpm } = { ...noFaults, ...faults };
+    const { maxDelayMs, garblePpm, bytesPerMs } = { ...noFaults, ...faults };
     for (const from of this.#members) {
       for (const to of this.#members) {
-        Object.assign(this.#pipes.link(from, to), { delayMs: [0, maxDelayMs], garblePpm });
+        Object.assign(this.#pipes.link(from, to), { delayMs: [0, maxDelayMs], garblePpm, wire: new Wire(bytesPerMs) });
       }
     }
   }

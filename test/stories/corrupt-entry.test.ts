@@ -23,7 +23,7 @@ test('repairs a corrupt entry from another node', async () => {
   await victim.stop();
   const bitFlip = corruptionRows.find(({ damage }) => damage === 'one bit in the write-ahead log');
   if (bitFlip === undefined) throw new Error('the corruption table has no such row');
-  bitFlip.inflict(victim.data, { olderCopy: '', otherNode: '' });
+  bitFlip.inflict(victim.data, { traceIds: [], olderCopy: '', otherNode: '' });
   await victim.start({ ready: false });
   for (const message of bitFlip.messages) await victim.waitForLine(message);
   await victim.waitUntilReady();

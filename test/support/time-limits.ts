@@ -26,6 +26,8 @@ export function extendRequestDeadlines(): void {
     'writeDeadlineMs',
     'readDeadlineMs',
     'leaderlessMs',
+    'stallMs',
+    'voterProbeMs',
     'queueWaitMsMax',
     'archiveReadMs',
     'archiveSearchMs',

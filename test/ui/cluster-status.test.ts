@@ -1,5 +1,8 @@
 /** Tests the cluster view: quorum calculations, failure scenarios, the timeline and the headline. */
 import { describe, expect, test } from 'vitest';
+import { formatDisagreement } from '../../src/api/admin/disagreement-status.ts';
+import { describeDroppedRecords } from '../../src/common/log-policy.ts';
+import { asNodeId } from '../../src/raft/types.ts';
 import type { ClusterInfo, ClusterMember } from '../../ui/cluster-status.ts';
 import {
   getLeaderlessIntervals,
@@ -8,7 +11,6 @@ import {
   type ClusterHistoryResponse,
   getConnectedIntervals,
 } from '../../ui/views/cluster/cluster-history.ts';
-import { describeFailureImpact, evaluateQuorum } from '../../ui/views/cluster/failure-impact.ts';
 import {
   getUnavailableNodes,
   describeLag,
@@ -18,9 +20,7 @@ import {
   getImpairedVoters,
   excludeRemovedMembers,
 } from '../../ui/views/cluster/cluster-summary.ts';
-import { formatDisagreement } from '../../src/api/admin/disagreement-status.ts';
-import { asNodeId } from '../../src/raft/types.ts';
-import { describeDroppedRecords } from '../../src/common/log-policy.ts';
+import { describeFailureImpact, evaluateQuorum } from '../../ui/views/cluster/failure-impact.ts';
 
 const threeVoters = [['n1', 'n2', 'n3']];
 const fiveVoters = [['n1', 'n2', 'n3', 'n4', 'n5']];
@@ -307,11 +307,23 @@ test('shows a pending change of the retention', () => {
   ]);
 });
 
+test('lists each broken link with its last error, and why other members are not ready', () => {
+  const status = createStatus({
+    id: 'n1',
+    brokenLinks: [{ from: 'n2', to: 'n3', channel: 'control', error: 'timed out' }],
+  });
+  const members = status.members.map((member) => (member.id === 'n3' ? { ...member, waiting: 'no leader' } : member));
+  expect(getClusterNotes({ ...status, members })).toEqual([
+    'n2 cannot reach n3 (timed out).',
+    'n3 is not ready: no leader.',
+  ]);
+});
+
 test('warns about an election only if it does not finish', () => {
-  const waiting = { ready: false, waiting: 'no leader: start the missing nodes', leader: null };
+  const waiting = { ready: false, waiting: 'no leader: n1 is not connected to n2', leader: null };
   expect(getClusterNotes(createStatus({ ...waiting, stalledMs: 400 }))).toEqual([]);
   expect(getClusterNotes(createStatus({ ...waiting, stalledMs: 4_000 }))).toEqual([
-    'No leader: start the missing nodes.',
+    'No leader: n1 is not connected to n2.',
   ]);
 });
 

@@ -46,7 +46,7 @@ spec:
           labels: { severity: warning }
           annotations:
             summary: The node at {{ $labels.instance }} is running but not accepting spans
-            description: It has no leader, or it is still catching up with the other nodes.
+            description: It has no leader, is still catching up, or has a stalled disk or link. Its /readyz has the reason.
             runbook_url: '{{ or $externalLabels.manual_url "http://localhost:4318/ui/docs" }}/operations.html#quoratenodenotready'
 
         - alert: QuorateNodeRestarts

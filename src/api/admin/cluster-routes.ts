@@ -12,10 +12,10 @@ import { getVoterSets, isJoint } from '../../raft/configuration.ts';
 import { type IndexedConfiguration, toNodeId } from '../../raft/types.ts';
 import { describeBackups } from '../../service/known-backups.ts';
 import type { StatusOptions } from '../api-options.ts';
-import { createRouter, type ResponseBody } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
-import { formatDisagreement } from './disagreement-status.ts';
+import { createRouter, type ResponseBody } from '../v1/route.ts';
 import { canSeeBackupDestinations } from './backup-routes.ts';
+import { formatDisagreement } from './disagreement-status.ts';
 
 export async function clusterRoutes(
   server: FastifyInstance,
@@ -69,6 +69,7 @@ export async function clusterRoutes(
       acks,
       lastWrite,
       members,
+      brokenLinks: status.brokenLinks,
       applicants,
       disk,
       logWrites,

@@ -225,7 +225,17 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, metric
     'Unix time at which each background job last ran without failing. 0 if it has not since startup. Most jobs run only when they have work.',
     () => Object.fromEntries(listJobs().map(({ name, lastSuccessMs }) => [name, (lastSuccessMs ?? 0) / 1_000])),
   );
+  metrics.registerLabeledGauge(
+    'operation',
+    'quorate_stalled_seconds',
+    'Time for which pending work has made no progress, in seconds: a disk `sync`, the `apply` of an entry, or a `receive` from or `send` to the leader. From 10 seconds, the node is not ready.',
+    () => Object.fromEntries(Object.entries(cluster.stalledMsByKind).map(([kind, ms]) => [kind, ms / 1_000])),
+  );
   metrics.registerAll({
+    quorate_broken_links: [
+      'Number of members to which this node cannot keep a connection. `quorate cluster status` shows the errors.',
+      () => cluster.brokenLinks.filter(({ from }) => from === cluster.status.id).length,
+    ],
     quorate_purge_stalled_seconds: [
       "Time since the purge of deleted traces from this node's disk last made progress, in seconds. 0 if there is nothing to purge.",
       () => cluster.purgeStalledMs / 1_000,

@@ -1,10 +1,10 @@
 /** Fetches the cluster status from a node (`GET /api/v1/cluster`). */
-import { CommandError } from '../command.ts';
-import { fetchResponse, parseJsonBody } from './fetch-json.ts';
 import type { ApiResponse } from '../../api/v1/client-types.ts';
 import type { ArchiveStatus } from '../../archive/archive-status.ts';
-import type { MemberStatus } from '../../replication/membership/status.ts';
 import type { RetentionStatus } from '../../replication/maintenance/expiry.ts';
+import type { MemberStatus } from '../../replication/membership/status.ts';
+import { CommandError } from '../command.ts';
+import { fetchResponse, parseJsonBody } from './fetch-json.ts';
 
 /**
  * The fields of the response that commands use. Null means that the node does not know the value. Older nodes omit the
@@ -21,7 +21,14 @@ export interface ClusterStatus
 type Body = ApiResponse<'getClusterStatus'>;
 type RaftField = 'leader' | 'term' | 'commitIndex' | 'appliedIndex' | 'joint' | 'applicants';
 type NodeField = 'id' | 'clusterId' | 'mode' | 'modeEpoch' | 'formatLevel' | 'waiting';
-type HealthField = 'disk' | 'logWrites' | 'queues' | 'eventLoopDelayP99Ms' | 'lastHandOver' | 'clockAlarm';
+type HealthField =
+  | 'disk'
+  | 'logWrites'
+  | 'queues'
+  | 'eventLoopDelayP99Ms'
+  | 'lastHandOver'
+  | 'clockAlarm'
+  | 'brokenLinks';
 type FeatureField = 'unsettled' | 'backups' | 'packing' | 'alertRules' | 'policy' | 'retentionPolicy' | 'disagreements';
 
 /** A gateway returns the status of its first cell, and names the others in the headers. Throws CommandError. */

@@ -54,7 +54,7 @@ export class PeerTls {
     tlsServer.on('secureConnection', (socket) => deliver(socket, this.#identify(socket)));
     tlsServer.on('tlsClientError', ({ code }: NodeJS.ErrnoException, socket) => {
       // Node.js leaves closing the socket to the caller. The transport closes the connections that it rejects.
-      if (code === 'ECONNRESET') socket.destroy();
+      if (code === 'ECONNRESET' || code === 'ERR_TLS_HANDSHAKE_TIMEOUT') socket.destroy();
       else
         deliver(socket, {
           kind: 'refused',
@@ -103,19 +103,17 @@ export class PeerTls {
       // The certificate identifies the node, and need not name its host.
       checkServerIdentity: () => undefined,
     });
-    const timer = setTimeout(
-      () => tlsSocket.destroy(new Error(`TLS handshake timed out after ${timeoutMs} ms`)),
-      timeoutMs,
-    );
+    const startMs = performance.now();
+    const timeoutMessage = `TLS handshake timed out after ${timeoutMs} ms`;
+    const timer = setTimeout(() => tlsSocket.destroy(new Error(timeoutMessage)), timeoutMs);
+    // A peer without TLS closes the connection at once. A late close is the peer's own handshake timeout.
+    const describeClose = (): string =>
+      performance.now() - startMs > timeoutMs / 2
+        ? timeoutMessage
+        : 'the peer closed the connection during the TLS handshake: it has stopped, or was started without --peer-tls';
     tlsSocket.once('secureConnect', resolve);
     tlsSocket.once('error', ({ code, message }: NodeJS.ErrnoException) =>
-      reject(
-        new Error(
-          code === 'ECONNRESET'
-            ? 'the peer closed the connection during the TLS handshake: it has stopped, or was started without --peer-tls'
-            : message,
-        ),
-      ),
+      reject(new Error(code === 'ECONNRESET' ? describeClose() : message)),
     );
     await promise.finally(() => clearTimeout(timer));
     return { socket: tlsSocket, identity: this.#identify(tlsSocket) };

@@ -1,6 +1,6 @@
 /**
  * Replicates the blocks of the local log into the Raft log, in order and exactly once (rule H2 in docs/protocol.md). A
- * block that appears lost is retransmitted, and the leader discards duplicates. A block counts as replicated once this
+ * lost block is retransmitted with all later ones, and the leader discards duplicates (rule C11). A block counts as replicated once this
  * node has applied it from the Raft log, or has installed a base that covers it.
  *
  *   replicated <= sent <= end of the local log
@@ -10,16 +10,18 @@ import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Executor } from '../../platform/executor.ts';
-import { asIndex, type Entry, type LogIndex, type LocalPosition } from '../../raft/types.ts';
-import type { Replica } from '../replica/replica.ts';
+import { asIndex, type Entry, type LocalPosition, type LogIndex, type Term } from '../../raft/types.ts';
 import { type LocalBlockId, readLocalBlockId } from '../../store/blocks/block-format.ts';
 import type { LogMetadataTracker } from '../../store/log/log-metadata.ts';
+import { LossDetector } from '../replica/loss-detector.ts';
+import type { Replica } from '../replica/replica.ts';
+import { completedDelivery, type Delivery } from '../transport/delivery.ts';
 import type { UnreplicatedSpans } from '../transport/transport.ts';
 import { type BlockTotals, type LocalLog, getBlockTotals } from './local-log.ts';
 
 export interface LocalLogReplicatorOptions {
   readonly localLog: LocalLog;
-  readonly replica: Pick<Replica, 'sendLocalBlock'>;
+  readonly replica: Pick<Replica, 'sendLocalBlock' | 'logProgress'> & { readonly status: { readonly term: Term } };
   readonly metadata: LogMetadataTracker;
   readonly clock: Clock;
   readonly executor: Executor;
@@ -37,6 +39,12 @@ interface SentBlock extends BlockTotals {
   readonly timeMs: number;
 }
 
+interface InFlightBlock extends SentBlock {
+  /** The term for which the block was sent. */
+  readonly term: Term;
+  readonly delivery: Delivery;
+}
+
 interface Waiter {
   readonly blockIndex: LogIndex;
   readonly resolve: (isReplicated: boolean) => void;
@@ -49,7 +57,7 @@ const batchDelayMs = 50;
 export class LocalLogReplicator {
   readonly #options: LocalLogReplicatorOptions;
   /** Oldest first. */
-  #inFlight: SentBlock[] = [];
+  #inFlight: InFlightBlock[] = [];
   #inFlightBytes = 0;
   /** The newest block sent for each origin (a node's disk), which the next block names as its predecessor. */
   #predecessors = new Map<string, LocalPosition>();
@@ -59,7 +67,14 @@ export class LocalLogReplicator {
   #sentThrough: LogIndex;
   /** The newest block that was found to be unreplicated when it was read or scheduled for retransmission. */
   #lastKnownUnreplicatedBlock: SentBlock | null = null;
-  #lastProgressMs: number;
+  /** Watches the oldest block in flight. */
+  #lossDetector: LossDetector | null = null;
+  /** Whether the oldest block in flight is lost. Sending pauses until the later ones have left the connection. */
+  #isLossKnown = false;
+  /** How often the leader has dropped the oldest block. */
+  #dropCount = 0;
+  /** The newest term whose first entry this node has applied. */
+  #startedTerm = 0;
   #isSending = false;
   /** Whether there may be blocks to send that the running loop has not seen. */
   #hasPendingWork = false;
@@ -88,7 +103,6 @@ export class LocalLogReplicator {
     this.#sentThrough = localLog.end.index;
     this.#nextIndex = asIndex(localLog.base + 1);
     this.#startedMs = clock.monotonicMs();
-    this.#lastProgressMs = this.#startedMs;
     void this.#failOnError(this.#countInitialBacklog());
   }
 
@@ -164,9 +178,9 @@ export class LocalLogReplicator {
   onApplied(): void {
     const previousReplicatedThrough = this.#replicatedThrough;
     const candidate = this.#lastKnownUnreplicatedBlock;
-    // The next block is already replicated, because it was sent before the last `resend` or before startup.
+    // The next block is already replicated, because it was sent before the last `#resend` or before startup.
     if (this.#inFlight.length === 0 && candidate?.blockIndex === this.#nextIndex && this.#isReplicated(candidate))
-      this.#recordSent(candidate);
+      this.#recordSent(candidate, completedDelivery);
     for (let [oldest] = this.#inFlight; oldest !== undefined && this.#isReplicated(oldest); [oldest] = this.#inFlight) {
       this.#inFlight.shift();
       this.#inFlightBytes -= oldest.bytes;
@@ -175,7 +189,8 @@ export class LocalLogReplicator {
         this.#adjustBacklog(oldest, -1);
     }
     if (this.#replicatedThrough === previousReplicatedThrough) return;
-    this.#lastProgressMs = this.#options.clock.monotonicMs();
+    this.#resetLossDetection();
+    this.#dropCount = 0;
     if (this.#replicatedThrough >= this.#options.localLog.end.index) this.#appendTimes = [];
     while ((this.#appendTimes[1]?.blockIndex ?? Infinity) <= this.#replicatedThrough + 1) this.#appendTimes.shift();
     while (this.#waiters[0] !== undefined && this.#waiters[0].blockIndex <= this.#replicatedThrough)
@@ -183,22 +198,50 @@ export class LocalLogReplicator {
     this.#wake();
   }
 
-  /** Retransmits all unreplicated blocks, because a new leader has started its term or the blocks appear lost. */
-  resend(): void {
+  /** Called for each no-op. A leader accepts local blocks only after it has applied the one that starts its term. */
+  onNoopApplied({ term, index }: Pick<Entry, 'term' | 'index'>): void {
+    if (term <= this.#startedTerm) return;
+    this.#startedTerm = term;
+    const sentTerm = this.#inFlight[0]?.term ?? 0;
+    // A node that is catching up reaches the no-op long after the leader did.
+    const isRecent = index >= this.#options.replica.logProgress.leaderLast;
+    if (sentTerm < term || (sentTerm === term && isRecent)) this.#resend();
+  }
+
+  /** Retransmits all unreplicated blocks. */
+  #resend(): void {
     this.#nextIndex = asIndex(this.#replicatedThrough + 1);
     this.#lastKnownUnreplicatedBlock = this.#inFlight[0] ?? this.#lastKnownUnreplicatedBlock;
     this.#inFlight = [];
     this.#inFlightBytes = 0;
     this.#predecessors = new Map();
-    this.#lastProgressMs = this.#options.clock.monotonicMs();
+    this.#resetLossDetection();
     this.#wake();
+  }
+
+  #resetLossDetection(): void {
+    this.#lossDetector = null;
+    this.#isLossKnown = false;
   }
 
   /** Called a few times per second. */
   poll(): void {
-    const waitedMs = this.#options.clock.monotonicMs() - this.#lastProgressMs;
-    if (this.#inFlight.length > 0 && waitedMs >= limits.forwardRetryMs) this.resend();
-    else this.#wake();
+    const { clock, replica } = this.#options;
+    const [oldest] = this.#inFlight;
+    if (oldest === undefined) return this.#wake();
+    if (oldest.term !== replica.status.term) return this.#resend();
+    this.#lossDetector ??= new LossDetector(oldest.delivery, { clock, getLogProgress: () => replica.logProgress });
+    this.#isLossKnown ||= this.#lossDetector.isLost(this.#dropCount);
+    if (!this.#isLossKnown || this.#inFlight.some(({ delivery }) => delivery.state === 'in-transit'))
+      return this.#wake();
+    if (oldest.delivery.state === 'delivered') this.#dropCount += 1;
+    this.#resend();
+  }
+
+  get #hasWindowSpace(): boolean {
+    if (this.#isLossKnown) return false;
+    // A leader that keeps dropping blocks, for example because its disk is full, gets one at a time.
+    return this.#dropCount > 1 ? this.#inFlight.length === 0 : this.#inFlightBytes < maxInFlightBytes;
   }
 
   #adjustBacklog({ blocks, spans, bytes }: BlockTotals, sign: 1 | -1): void {
@@ -224,10 +267,10 @@ export class LocalLogReplicator {
 
   async #sendBatch(): Promise<void> {
     const { localLog, replica, logger } = this.#options;
-    while (!this.#stopped && this.#nextIndex <= localLog.end.index && this.#inFlightBytes < maxInFlightBytes) {
+    while (!this.#stopped && this.#nextIndex <= localLog.end.index && this.#hasWindowSpace) {
       const blockIndex = this.#nextIndex;
       const entry = await localLog.tryRead(blockIndex);
-      // `resend` may have rewound the position during the read.
+      // `#resend` may have rewound the position during the read.
       if (this.#nextIndex !== blockIndex) continue;
       const id = entry === null ? null : readLocalBlockId(entry.payload);
       if (entry === null || id === null) {
@@ -237,26 +280,26 @@ export class LocalLogReplicator {
         );
         this.#options.onBlockLost?.();
         for (const { resolve } of this.#waiters.splice(0)) resolve(false);
-        this.#recordSent({ blockIndex, id: null, timeMs: 0, blocks: 0, spans: 0, bytes: 0 });
+        this.#recordSent({ blockIndex, id: null, timeMs: 0, blocks: 0, spans: 0, bytes: 0 }, completedDelivery);
       } else {
         const sentBlock = { blockIndex, id, timeMs: entry.timeMs, ...getBlockTotals(entry) };
         const predecessor = this.#predecessors.get(id.origin) ?? null;
+        let delivery = completedDelivery;
         if (!this.#isReplicated(sentBlock)) {
           this.#lastKnownUnreplicatedBlock = sentBlock;
-          if (!replica.sendLocalBlock(entry.payload, predecessor)) return;
+          delivery = replica.sendLocalBlock(entry.payload, predecessor);
+          if (delivery.state === 'lost') return;
         }
-        this.#recordSent(sentBlock);
+        this.#recordSent(sentBlock, delivery);
       }
       if (this.#inFlight.length === 1) this.onApplied();
     }
   }
 
   /** Records that the next block is in flight or has already been replicated. */
-  #recordSent(sentBlock: SentBlock): void {
+  #recordSent(sentBlock: SentBlock, delivery: Delivery): void {
     if (sentBlock.id !== null) this.#predecessors.set(sentBlock.id.origin, sentBlock.id);
-    // Idle time does not count toward the retransmission timeout.
-    if (this.#inFlight.length === 0) this.#lastProgressMs = this.#options.clock.monotonicMs();
-    this.#inFlight.push(sentBlock);
+    this.#inFlight.push({ ...sentBlock, term: this.#options.replica.status.term, delivery });
     this.#inFlightBytes += sentBlock.bytes;
     this.#nextIndex = asIndex(sentBlock.blockIndex + 1);
     if (sentBlock.blockIndex > this.#sentThrough) this.#sentThrough = sentBlock.blockIndex;

@@ -6,16 +6,16 @@
 import { toError, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
-import { waitUntil } from '../../platform/timers.ts';
 import type { Platform } from '../../platform/platform.ts';
+import { waitUntil } from '../../platform/timers.ts';
 import { emptyLog, type Entry, type LogIndex, type LogPosition, type Mode, type ReplicaId } from '../../raft/types.ts';
-import type { LogConsumer } from '../replica/log-consumer.ts';
-import type { ProposalOutcome } from '../replica/proposals.ts';
-import type { Replica } from '../replica/replica.ts';
 import { toLocalBlockOrigin, readLocalBlockId } from '../../store/blocks/block-format.ts';
 import type { BlockLog } from '../../store/log/block-log.ts';
 import type { HardStateFile } from '../../store/log/hard-state.ts';
 import { type LogMetadataTracker, isApMode } from '../../store/log/log-metadata.ts';
+import type { LogConsumer } from '../replica/log-consumer.ts';
+import type { ProposalOutcome } from '../replica/proposals.ts';
+import type { Replica } from '../replica/replica.ts';
 import { noUnreplicatedSpans, type UnreplicatedSpans } from '../transport/transport.ts';
 import { LocalLogReplicator } from './local-log-replicator.ts';
 import { LocalLog } from './local-log.ts';
@@ -272,8 +272,7 @@ export class LocalWriteService implements LogConsumer {
     if (entry.kind === 'mode') this.#openInBackground();
     const replicator = this.#replicator;
     if (replicator === null) return;
-    // A no-op starts a leader's term, and the leader accepts local blocks only after applying it.
-    if (entry.kind === 'noop' && entry.payload.length === 0) replicator.resend();
+    if (entry.kind === 'noop' && entry.payload.length === 0) replicator.onNoopApplied(entry);
     else if (entry.kind === 'block' && readLocalBlockId(entry.payload) !== null) replicator.onApplied();
   }
 

@@ -80,7 +80,7 @@ function getDistanceFromBounds(timeMs: number, { lowerMs, upperMs }: MedianBound
 }
 
 const noMajorityAlarm =
-  'the leader has not received clock readings from a quorum for a minute, so age-based retention is paused: start the missing nodes or check the network';
+  'the leader has not received clock readings from a quorum for a minute, so age-based retention is paused: see `quorate cluster status` for the unreachable nodes';
 
 const noAgreementAlarm =
   'no quorum of voters agrees on the time, so age-based retention is paused: synchronize their clocks with NTP';

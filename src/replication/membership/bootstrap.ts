@@ -8,13 +8,13 @@
  *   nodes out of three could elect each other and erase the third node's data.
  */
 import type { Logger } from '../../common/logger.ts';
+import { getManualPagePath } from '../../common/program-files.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Random } from '../../platform/random.ts';
+import { type FormatRange, minFormatLevelForApMode } from '../../raft/format-level.ts';
+import { type Mode, type NodeId, toNodeId, type ReplicaId } from '../../raft/types.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 import type { BootstrapRecord, Hello, PeerMessage } from '../transport/transport.ts';
-import { type Mode, type NodeId, toNodeId, type ReplicaId } from '../../raft/types.ts';
-import { type FormatRange, minFormatLevelForApMode } from '../../raft/format-level.ts';
-import { getManualPagePath } from '../../common/program-files.ts';
 
 export interface BootstrapperOptions {
   readonly self: ReplicaId;
@@ -94,7 +94,7 @@ export class Bootstrapper {
     const existingMember = [...this.#connectedPeers.values()].find((hello) => hello.clusterId !== null);
     if (clusterId !== null) {
       this.#setNotReadyReason(
-        `this node belongs to cluster ${clusterId} but has lost its log: waiting for another member. Start the other nodes`,
+        `this node belongs to cluster ${clusterId} but has lost its log: waiting for another member to connect`,
       );
       return;
     }

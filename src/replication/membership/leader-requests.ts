@@ -5,9 +5,9 @@
 import { type ErrorCode, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { Sleeper, waitUntil } from '../../platform/timers.ts';
 import type { Random } from '../../platform/random.ts';
-import { toNodeId, type ReplicaId } from '../../raft/types.ts';
+import { Sleeper, waitUntil } from '../../platform/timers.ts';
+import { type NodeId, type ReplicaId, toNodeId } from '../../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 import type { Channel, MemberChangeResult, ModeChangeResult, PeerMessage } from '../transport/transport.ts';
@@ -17,7 +17,7 @@ export interface LeaderRequestRouterOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly replica: Pick<Replica, 'status' | 'linearize'>;
-  readonly link: Pick<PeerLink, 'send' | 'register'>;
+  readonly link: Pick<PeerLink, 'send' | 'register' | 'sendUnlessInTransit' | 'isInTransit'>;
 }
 
 export interface LeaderRequest<Reply> {
@@ -63,11 +63,11 @@ export class LeaderRequestRouter {
 
   async send<Reply>(request: LeaderRequest<Reply>): Promise<Reply> {
     const { executeLocally, createMessage, id, channel, noLeaderResult, timeoutResult } = request;
-    const { clock, link, random, replica, self } = this.#options;
+    const { clock, random, replica, self } = this.#options;
     const { leader } = replica.status;
     if (leader === self) return executeLocally();
     const requestId = id ?? Buffer.from(random.bytes(8)).toString('hex');
-    if (leader === null || !link.send(toNodeId(leader), createMessage(requestId), channel)) return noLeaderResult;
+    if (leader === null || !this.#forward(toNodeId(leader), createMessage(requestId), channel)) return noLeaderResult;
     return new Promise((resolve) => {
       const cancel = clock.after(limits.writeDeadlineMs, () => this.#pending.get(requestId)?.());
       this.#pending.set(requestId, (response = timeoutResult) => {
@@ -76,6 +76,13 @@ export class LeaderRequestRouter {
         resolve(response as Reply);
       });
     });
+  }
+
+  /** Callers retry after a timeout, so a large request is not sent while one of its kind is in transit (rule C11). */
+  #forward(leader: NodeId, message: PeerMessage, channel: Channel = 'control'): boolean {
+    const { link } = this.#options;
+    if (channel === 'control') return link.send(leader, message);
+    return !link.isInTransit(leader, message.kind) && link.sendUnlessInTransit(leader, message.kind, message);
   }
 
   /**
@@ -98,7 +105,9 @@ export class LeaderRequestRouter {
     if (result.outcome !== 'begun')
       throw new QuorateError(result.outcome === 'waits' ? 'conflict' : result.code, result.sentence);
     const started = result as Parameters<typeof isApplied>[0];
-    if (!(await waitUntil(clock, () => isApplied(started), { deadlineMs, pollIntervalMs })))
+    // A change that had to wait gets some time to commit.
+    const appliedByMs = Math.max(deadlineMs, clock.monotonicMs() + barrierTimeoutMs);
+    if (!(await waitUntil(clock, () => isApplied(started), { deadlineMs: appliedByMs, pollIntervalMs })))
       throw new QuorateError('unavailable', timeoutMessage);
     return started;
   }

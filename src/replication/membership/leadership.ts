@@ -13,10 +13,11 @@ import { asIndex, type NodeId, toNodeId, type ReplicaId, type Term } from '../..
 import type { ElectedLeader } from '../replica/leader-changes.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
-import { transferErrorCodes, type TransferReason } from '../transport/transport.ts';
+import { transferErrorCodes, type TransferReason, truncateLongString } from '../transport/transport.ts';
+import type { DiskHealth, TransferCandidate } from './health-transfer.ts';
 import type { LeaderRequestRouter } from './leader-requests.ts';
 import type { LeadershipTransfer, PeerRegistry, PeerReport } from './peers.ts';
-import type { DiskHealth, TransferCandidate } from './health-transfer.ts';
+import type { QuorumGuard, QuorumShortfall } from './quorum-guard.ts';
 import { chooseSuccessor } from './successor.ts';
 
 export interface LeadershipManagerOptions {
@@ -28,6 +29,7 @@ export interface LeadershipManagerOptions {
   readonly peers: PeerRegistry;
   readonly link: PeerLink;
   readonly requestRouter: LeaderRequestRouter;
+  readonly quorumGuard: Pick<QuorumGuard, 'findShortfall'>;
 }
 
 export interface LeaderInfo {
@@ -108,11 +110,7 @@ export class LeadershipManager {
     const { replica, logger, clock, self } = this.#options;
     const { term } = replica.status;
     const target = targetNode === null ? this.#chooseSuccessor(new Set()) : this.#resolveTarget(targetNode);
-    if (target === null)
-      throw new QuorateError(
-        'conflict',
-        'no other voter is ready to become leader: start any missing nodes, or wait for one to catch up (see `quorate cluster status`)',
-      );
+    if (target === null) throw new QuorateError('conflict', this.#explainNoSuccessor());
     const electedLeader = await replica.leaderChanges.transfer(target);
     if (electedLeader.leader === target) {
       logger.info({ ...electedLeader, why: reason }, 'transferred leadership');
@@ -132,17 +130,31 @@ export class LeadershipManager {
         'conflict',
         `${targetNode} cannot become leader because it is not a voter: choose one of ${this.#voters.map(toNodeId).join(', ')}`,
       );
-    if (!this.#isConnected(target))
-      throw new QuorateError(
-        'conflict',
-        `${targetNode} is not connected to the leader ${toNodeId(self)}: start ${targetNode} or check the network`,
-      );
-    return target;
+    const shortfall = this.#findShortfall(target);
+    if (shortfall === null) return target;
+    throw new QuorateError(
+      'conflict',
+      `${targetNode} cannot become leader: ${shortfall.reason}. Choose another node, or retry once that is repaired`,
+    );
+  }
+
+  #findShortfall(target: ReplicaId): QuorumShortfall | null {
+    return this.#options.quorumGuard.findShortfall({ kind: 'transfer', voters: this.#voters, target });
+  }
+
+  #explainNoSuccessor(): string {
+    const reasons = this.transferCandidates.map(
+      ({ voter }) => this.#findShortfall(voter)?.reason ?? `${toNodeId(voter)} is catching up`,
+    );
+    if (reasons.length === 0) return 'there is no other voter: add a node first';
+    return `no other voter can become leader: ${[...new Set(reasons)].join('; ')}. Retry once one of them is ready`;
   }
 
   /** Returns the best candidate for leadership, or null if no voter is eligible. */
   #chooseSuccessor(excludedVoters: ReadonlySet<ReplicaId>): ReplicaId | null {
-    const candidates = this.transferCandidates.filter(({ voter }) => !excludedVoters.has(voter));
+    const candidates = this.transferCandidates.filter(
+      ({ voter }) => !excludedVoters.has(voter) && this.#findShortfall(voter) === null,
+    );
     return chooseSuccessor(candidates, this.#options.replica.status.commit);
   }
 
@@ -191,7 +203,12 @@ export class LeadershipManager {
     } catch (error) {
       const { code, message } = error instanceof QuorateError ? error : { code: '', message: toError(error).message };
       const errorCode = transferErrorCodes.find((candidate) => candidate === code) ?? 'conflict';
-      this.#options.link.send(peer, { kind: 'not-handed-over', id, code: errorCode, reason: message });
+      this.#options.link.send(peer, {
+        kind: 'not-handed-over',
+        id,
+        code: errorCode,
+        reason: truncateLongString(message),
+      });
     }
   }
 

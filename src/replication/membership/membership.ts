@@ -17,9 +17,9 @@ import {
   toNodeId,
   type ReplicaId,
 } from '../../raft/types.ts';
-import type { Replica } from '../replica/replica.ts';
 import type { BlockLog } from '../../store/log/block-log.ts';
 import { isApMode } from '../../store/log/log-metadata.ts';
+import type { Replica } from '../replica/replica.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 import {
   type Hello,
@@ -31,6 +31,7 @@ import {
 import { createRefusal, type LeaderRequestRouter } from './leader-requests.ts';
 import type { AddressBook } from './member-addresses.ts';
 import type { PeerRegistry } from './peers.ts';
+import { type QuorumGuard, type QuorumShortfall, suggestNextStep } from './quorum-guard.ts';
 
 export interface MembershipManagerOptions {
   readonly self: ReplicaId;
@@ -52,6 +53,7 @@ export interface MembershipManagerOptions {
   };
   readonly link: Pick<PeerLink, 'send' | 'register'>;
   readonly requestRouter: LeaderRequestRouter;
+  readonly quorumGuard: Pick<QuorumGuard, 'verify'>;
 }
 
 /** A change that adds or removes a replica. */
@@ -66,6 +68,8 @@ const stableAddressMs = 5_000;
 const maxRenewalGapMs = limits.localAckPauseMs / 2;
 /** How long a departing voter has to confirm a committed change. This covers several status reports. */
 const departureTimeoutMs = 2_000;
+/** Together with the check of the voters, this stays within the timeout of a forwarded request. */
+const connectionTimeoutMs = 750;
 const pollIntervalMs = 20;
 
 export class MembershipManager {
@@ -79,7 +83,9 @@ export class MembershipManager {
     const { link } = options;
     link.register({
       'change-members': ({ requestId, change }, from) =>
-        link.send(from.node, { kind: 'members-changed', requestId, result: this.#startChange(change) }),
+        void this.#startChange(change).then((result) =>
+          link.send(from.node, { kind: 'members-changed', requestId, result }),
+        ),
     });
   }
 
@@ -208,17 +214,54 @@ export class MembershipManager {
   }
 
   /** Starts a change if this node is the leader. */
-  #startChange(change: MemberChange): MemberChangeResult {
+  async #startChange(change: MemberChange): Promise<MemberChangeResult> {
     const { replica } = this.#options;
-    const { index, configuration } = replica.configuration;
-    const configurationChange = this.#resolveChange(change, configuration);
-    if (typeof configurationChange === 'string') return rejectAsConflict(configurationChange);
-    const departingReplica =
-      configurationChange.kind === 'remove' ? configurationChange.replica : configurationChange.replaces;
-    const drainResult =
+    if (change.kind === 'add') await this.#waitForConnection(change.node);
+    const { role, term, commit, configuration: current } = replica.status;
+    if (role !== 'leader') return noLeaderResult;
+    const { index, configuration } = current;
+    const resolved = this.#resolveChange(change, configuration);
+    if ('outcome' in resolved) return resolved;
+    if (index > commit || isJoint(configuration)) return toMemberChangeResult({ outcome: 'busy' }, index);
+    if ((change.expected ?? index) !== index) return toMemberChangeResult({ outcome: 'stale' }, index);
+    const departingReplica = getDepartingReplica(resolved);
+    const checkDrained = (): MemberChangeResult | null =>
       departingReplica === null || change.force === true ? null : this.#checkDrained(departingReplica);
+    // Requests are repeated while the node drains, and must not append an entry each time.
+    const drainResult = checkDrained();
     if (drainResult !== null) return drainResult;
-    return toMemberChangeResult(replica.changeConfiguration(configurationChange, change.expected ?? index), index);
+    const shortfall = await this.#verifyQuorum(resolved, configuration);
+    if (replica.status.role !== 'leader' || replica.status.term !== term) return noLeaderResult;
+    if (shortfall !== null)
+      return rejectAsConflict(
+        `${describeChange(change)} would leave the cluster without a quorum: ${shortfall.reason}. ${suggestNextStep(shortfall)}`,
+      );
+    // The core rejects the change if the configuration has changed during the check.
+    return (
+      checkDrained() ?? toMemberChangeResult(replica.changeConfiguration(resolved, index), replica.configuration.index)
+    );
+  }
+
+  /** A new node connects to the member at `--join` first, and to the leader a moment later. */
+  async #waitForConnection(node: NodeId): Promise<void> {
+    const { clock, peers } = this.#options;
+    const deadlineMs = clock.monotonicMs() + connectionTimeoutMs;
+    await waitUntil(clock, () => peers.get(node)?.connected === true || node === toNodeId(this.#options.self), {
+      deadlineMs,
+      pollIntervalMs,
+    });
+  }
+
+  /** Resolves with null if the voters would have a working quorum after the change (rule G6). */
+  async #verifyQuorum(change: ReplicaChange, configuration: Configuration): Promise<QuorumShortfall | null> {
+    const departingReplica = getDepartingReplica(change);
+    const joining = change.kind === 'add' ? change.replica : null;
+    const remaining = configuration.voters.filter((voter) => voter !== departingReplica);
+    const voters = joining === null ? remaining : [...remaining, joining];
+    const isLearnerRemoval = joining === null && remaining.length === configuration.voters.length;
+    // The core rejects the removal of the last voter.
+    if (isLearnerRemoval || voters.length === 0) return null;
+    return this.#options.quorumGuard.verify([{ kind: 'membership', voters, joining }]);
   }
 
   /**
@@ -277,26 +320,40 @@ export class MembershipManager {
     return pause !== undefined && reportedAfterMs > pause.startedMs;
   }
 
-  /** Resolves the node IDs in a change to replica IDs. Returns an error message if the change is impossible. */
-  #resolveChange({ kind, node, replaces }: MemberChange, configuration: Configuration): ReplicaChange | string {
+  /** Resolves the node IDs in a change to replica IDs. Returns the leader's response if that is not possible. */
+  #resolveChange(
+    { kind, node, replaces }: MemberChange,
+    configuration: Configuration,
+  ): ReplicaChange | MemberChangeResult {
+    const member = listReplicas(configuration).find((replica) => toNodeId(replica) === node);
     if (kind === 'remove') {
-      const departingReplica = listReplicas(configuration).find((replica) => toNodeId(replica) === node);
-      return departingReplica === undefined
-        ? `${node} is not a member of this cluster: run \`quorate cluster status\` to list the members`
-        : { kind, replica: departingReplica };
+      return member === undefined
+        ? rejectAsConflict(
+            `${node} is not a member of this cluster: run \`quorate cluster status\` to list the members`,
+          )
+        : { kind, replica: member };
     }
     const joiningNode = this.joiningNodes.find((hello) => hello.node === node);
-    if (joiningNode === undefined) {
-      return listReplicas(configuration).some((replica) => toNodeId(replica) === node)
-        ? `${node} is already a member`
-        : `${node} is not connected to the leader: start it with --join set to any member's peer address, then retry`;
-    }
+    if (joiningNode === undefined && member !== undefined) return rejectAsConflict(`${node} is already a member`);
     const departingReplica =
       replaces === null ? null : configuration.voters.find((voter) => toNodeId(voter) === replaces);
-    return departingReplica === undefined
-      ? `cannot replace ${replaces} because it is not a voter: run \`quorate cluster status\` to list the voters`
-      : this.#createAddChange(joiningNode.replica, departingReplica);
+    if (departingReplica === undefined)
+      return rejectAsConflict(
+        `cannot replace ${replaces} because it is not a voter: run \`quorate cluster status\` to list the voters`,
+      );
+    if (joiningNode !== undefined) return this.#createAddChange(joiningNode.replica, departingReplica);
+    return rejectAsConflict(
+      `${node} is not connected to the leader: start it with --join set to any member's peer address, then retry`,
+    );
   }
+}
+
+const getDepartingReplica = (change: ReplicaChange): ReplicaId | null =>
+  change.kind === 'remove' ? change.replica : change.replaces;
+
+function describeChange({ kind, node, replaces }: MemberChange): string {
+  if (kind === 'remove') return `removing ${node}`;
+  return replaces === null ? `adding ${node}` : `replacing ${replaces}`;
 }
 
 function isApplied({ kind, node, replaces }: MemberChange, configuration: Configuration): boolean {

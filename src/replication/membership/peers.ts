@@ -102,6 +102,16 @@ export class PeerRegistry {
     return [...this.#peers.values()].filter((peer) => peer.connected).map((peer) => peer.hello);
   }
 
+  /** The reports that are recent. They arrive on the peer's own connection, even if this node cannot reach the peer. */
+  get currentReports(): ReadonlyMap<NodeId, PeerReport> {
+    const cutoffMs = this.#options.clock.monotonicMs() - limits.controlSilenceMs;
+    return new Map(
+      [...this.#peers].flatMap(([node, { report, reportArrivalMs }]) =>
+        report !== null && reportArrivalMs > cutoffMs ? [[node, report]] : [],
+      ),
+    );
+  }
+
   /** Connected peers that are recovering because they have lost the tail of their log. */
   get recoveringNodes(): readonly NodeId[] {
     const peers = [...this.#peers.values()].filter(({ connected, report }) => connected && report?.recovering === true);

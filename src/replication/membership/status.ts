@@ -9,11 +9,12 @@ import {
   type ReplicaId,
   toReplicaId,
 } from '../../raft/types.ts';
-import type { Replica, ReplicaStatus } from '../replica/replica.ts';
-import type { RetentionStatus } from '../maintenance/expiry.ts';
-import type { UnreplicatedSpans, NodeStats, TransferProgress } from '../transport/transport.ts';
 import type { SpaceStatus } from '../maintenance/disk-space-monitor.ts';
+import type { RetentionStatus } from '../maintenance/expiry.ts';
+import type { Replica, ReplicaStatus } from '../replica/replica.ts';
+import type { UnreplicatedSpans, NodeStats, TransferProgress } from '../transport/transport.ts';
 import { type AckSummary, summarizeAcks } from './ack-times.ts';
+import type { ClusterLink } from './link-map.ts';
 import type { LeadershipTransfer, Peer, PeerRegistry } from './peers.ts';
 
 export interface MemberStatus {
@@ -36,6 +37,8 @@ export interface MemberStatus {
   readonly lagMs: number | null;
   readonly appliedIndex: LogIndex | null;
   readonly ready: boolean | null;
+  /** Why the member is not ready. Null if it is ready, or if the reason is unknown. */
+  readonly waiting: string | null;
   readonly recovering: boolean | null;
   /** Present while the member copies its data from a donor. */
   readonly stateTransfer?: TransferProgress;
@@ -84,6 +87,8 @@ export interface StoreStatus {
   readonly waiting: string | null;
   readonly replica: ReplicaStatus | null;
   readonly members: readonly MemberStatus[];
+  /** The broken connections between members, as far as this node knows. */
+  readonly brokenLinks: readonly ClusterLink[];
   /** Nodes that are waiting to be added. */
   readonly applicants: readonly { readonly id: NodeId; readonly peer: string }[];
   /** The most recent leadership transfer that this node has learned of since it started, or null. */
@@ -142,6 +147,7 @@ export function buildMemberStatuses(inputs: MemberStatusInputs): MemberStatus[] 
       lagMs: followers?.get(member)?.lagMs ?? null,
       appliedIndex: report?.applied ?? null,
       ready: connected ? (report?.ready ?? null) : false,
+      waiting: connected && report?.ready === false ? (report.waiting ?? null) : null,
       recovering: report?.recovering ?? null,
       ...(connected && report?.stateTransfer !== undefined && { stateTransfer: report.stateTransfer }),
       modeEpoch: report?.modeEpoch ?? null,

@@ -13,13 +13,16 @@ import type { Clock } from '../../platform/clock.ts';
 import { getVoterSets, isVoter } from '../../raft/configuration.ts';
 import { getQuorumSize } from '../../raft/quorum.ts';
 import { asTerm, type BootId, type NodeId, toNodeId, type ReplicaId } from '../../raft/types.ts';
-import type { Replica } from '../replica/replica.ts';
+import type { Replica, ReplicaStatus } from '../replica/replica.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
-import type { StopResponse } from '../transport/transport.ts';
+import { type StopResponse, truncateLongString } from '../transport/transport.ts';
 import type { LeaderRequestRouter } from './leader-requests.ts';
 import type { LeadershipManager } from './leadership.ts';
+import type { LinkMap } from './link-map.ts';
 import type { AddressBook } from './member-addresses.ts';
+import { explainNoLeader } from './no-leader.ts';
 import type { PeerRegistry } from './peers.ts';
+import type { QuorumGuard } from './quorum-guard.ts';
 
 export interface StopCoordinatorOptions {
   readonly self: ReplicaId;
@@ -32,7 +35,8 @@ export interface StopCoordinatorOptions {
   readonly addresses: Pick<AddressBook, 'preferredByNode'>;
   readonly link: PeerLink;
   readonly requestRouter: LeaderRequestRouter;
-  readonly isReady: () => boolean;
+  readonly quorumGuard: Pick<QuorumGuard, 'verify'>;
+  readonly linkMap: LinkMap;
   /** Sends this node's status report to all peers immediately. */
   readonly broadcastReport: () => void;
 }
@@ -52,7 +56,6 @@ const deny = (reason: string): StopResponse => ({ term: null, reason });
 /** Responses that a node generates without contacting the leader. Any term other than null grants the request. */
 const allMayStopResponse: StopResponse = { term: asTerm(0), reason: 'an operator has allowed all nodes to stop' };
 const notAVoterResponse: StopResponse = { term: asTerm(0), reason: 'it is not needed for quorum' };
-const noLeaderResponse = deny('the cluster has no leader');
 
 export class StopCoordinator {
   readonly #options: StopCoordinatorOptions;
@@ -68,7 +71,10 @@ export class StopCoordinator {
     this.#options = options;
     options.link.register({
       'ask-to-stop': ({ requestId }, from) =>
-        options.link.send(from.node, { kind: 'stop-answered', requestId, answer: this.#decideStop(from) }),
+        void this.#decideStop(from).then(({ term, reason }) => {
+          const answer = { term, reason: truncateLongString(reason) };
+          options.link.send(from.node, { kind: 'stop-answered', requestId, answer });
+        }),
       'all-may-stop': () => this.#grantClusterPermit(),
     });
   }
@@ -97,7 +103,8 @@ export class StopCoordinator {
     const { self, bootId, replica, leadership, requestRouter, broadcastReport } = this.#options;
     // A node that is not a voter needs no permit. If it was removed, no leader would respond to it anyway.
     if (!isVoter(replica.configuration.configuration, self)) return notAVoterResponse;
-    if (replica.status.leader === null) return noLeaderResponse;
+    const { status } = replica;
+    if (status.leader === null) return deny(explainNoLeader({ ...this.#options, node: toNodeId(self), status }));
     const response = await requestRouter.send({
       executeLocally: () => this.#decideStop({ replica: self, boot: bootId }),
       createMessage: (requestId) => ({ kind: 'ask-to-stop', requestId }),
@@ -126,31 +133,46 @@ export class StopCoordinator {
   }
 
   /** On the leader, decides whether `requester` may stop now. */
-  #decideStop({ replica: requester, boot }: Requester): StopResponse {
-    const { status } = this.#options.replica;
-    if (status.role !== 'leader') return deny('the leader has just changed');
-    const otherHolder = this.#permitHolders.find((holder) => holder !== requester);
-    if (otherHolder !== undefined)
-      return deny(`${toNodeId(otherHolder)} is stopping or starting, and only one node may restart at a time`);
-    let reason = 'the remaining nodes have a quorum';
-    for (const voters of getVoterSets(status.configuration.configuration)) {
-      if (!voters.includes(requester)) continue;
-      const otherVoters = voters.filter((voter) => voter !== requester);
-      const unavailableVoters = otherVoters.filter((voter) => !this.#isAvailable(voter));
-      // With one or two voters, each is needed for a quorum. Waiting would not change that, so grant the permit.
-      if (otherVoters.length < getQuorumSize(voters.length))
-        reason = 'the cluster is too small to keep a quorum, so it will be unavailable until this node is back';
-      else if (otherVoters.length - unavailableVoters.length < getQuorumSize(voters.length))
-        return deny(
-          `${unavailableVoters.map(toNodeId).join(' and ')} must be ready first, or the cluster would lose quorum`,
-        );
+  async #decideStop({ replica: requester, boot }: Requester): Promise<StopResponse> {
+    const { replica, quorumGuard } = this.#options;
+    const { status } = replica;
+    const earlyDenial = this.#findConflict(requester, status);
+    if (earlyDenial !== null) return earlyDenial;
+    const voterSets = getVoterSets(status.configuration.configuration).filter((voters) => voters.includes(requester));
+    // With one or two voters, each is needed for a quorum. Waiting would not change that, so grant the permit.
+    const tolerantSets = voterSets.filter((voters) => voters.length > getQuorumSize(voters.length));
+    const shortfall = await quorumGuard.verify(
+      tolerantSets.map((voters) => ({ kind: 'stop', voters, stopping: requester })),
+    );
+    const denial = this.#findConflict(requester, status);
+    if (denial !== null) return denial;
+    if (shortfall !== null) {
+      const remedy =
+        shortfall.nodes.length === 0
+          ? 'the network must be repaired'
+          : `${shortfall.nodes.join(' and ')} must be ready`;
+      return deny(`${remedy} first, or the cluster would lose quorum: ${shortfall.reason}`);
     }
     this.#lastPermit = { replica: requester, boot, expiresMs: this.#nowMs + limits.stopPermitMs };
+    const reason =
+      tolerantSets.length === voterSets.length
+        ? 'the remaining nodes have a quorum'
+        : 'the cluster is too small to keep a quorum, so it will be unavailable until this node is back';
     return { term: status.term, reason };
   }
 
+  /** Returns a denial if another node holds a permit, or if the leader or the members have changed since `before`. */
+  #findConflict(requester: ReplicaId, before: ReplicaStatus): StopResponse | null {
+    const { role, term, configuration } = this.#options.replica.status;
+    if (role !== 'leader' || term !== before.term) return deny('the leader has just changed');
+    if (configuration.index !== before.configuration.index) return deny('the membership has just changed');
+    const otherHolder = this.permitHolders.find((holder) => holder !== requester);
+    if (otherHolder === undefined) return null;
+    return deny(`${toNodeId(otherHolder)} is stopping or starting, and only one node may restart at a time`);
+  }
+
   /** The replicas that hold a permit and have not finished restarting. */
-  get #permitHolders(): ReplicaId[] {
+  get permitHolders(): ReplicaId[] {
     const { self, peers } = this.#options;
     const last = this.#lastPermit;
     const isLastPermitActive = last !== null && this.#nowMs < last.expiresMs && !this.#hasRestarted(last);
@@ -164,15 +186,5 @@ export class StopCoordinator {
   #hasRestarted({ replica, boot }: Requester): boolean {
     const peer = this.#options.peers.get(toNodeId(replica));
     return peer?.connected === true && peer.hello.boot !== boot && peer.report?.ready === true;
-  }
-
-  /** On the leader, whether a voter is ready and up to date. */
-  #isAvailable(voter: ReplicaId): boolean {
-    const { self, peers, replica, isReady } = this.#options;
-    if (voter === self) return isReady();
-    const peer = peers.get(toNodeId(voter));
-    const { match = 0, lagMs = null } = replica.followers?.get(voter) ?? {};
-    const isUpToDate = match > 0 && lagMs !== null && lagMs <= limits.stopLagMs;
-    return peer?.connected === true && peer.hello.replica === voter && peer.report?.ready === true && isUpToDate;
   }
 }

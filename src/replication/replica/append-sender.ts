@@ -10,14 +10,23 @@
  */
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
-import type { BlockLog } from '../../store/log/block-log.ts';
-import { CorruptEntryError } from '../../store/storage-errors.ts';
 import { invariant } from '../../raft/invariant.ts';
-import type { AppendRange } from '../../raft/message.ts';
+import type { AppendRange, Snapshot } from '../../raft/message.ts';
 import type { Raft } from '../../raft/raft.ts';
-import { asIndex, type Entry, type LogPosition, toNodeId, type ReplicaId, type Term } from '../../raft/types.ts';
+import {
+  asIndex,
+  type Entry,
+  type LogIndex,
+  type LogPosition,
+  type ReplicaId,
+  type Term,
+  toNodeId,
+} from '../../raft/types.ts';
+import type { BlockLog } from '../../store/log/block-log.ts';
 import type { LogReader } from '../../store/log/log-reader.ts';
+import { CorruptEntryError } from '../../store/storage-errors.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
+import type { AppendWatcher } from './append-watcher.ts';
 import type { PackSender } from './pack-sender.ts';
 
 export interface AppendSenderOptions {
@@ -25,12 +34,13 @@ export interface AppendSenderOptions {
   readonly logReader: Pick<LogReader, 'tryReadRange' | 'getRepairError'>;
   readonly logger: Logger;
   readonly core: Pick<Raft, 'role' | 'term' | 'progress' | 'reportUnreachable'>;
-  readonly link: Pick<PeerLink, 'send'>;
+  readonly link: Pick<PeerLink, 'send' | 'sendUnlessInTransit' | 'trackBulk'>;
+  readonly appendWatcher: Pick<AppendWatcher, 'onSent'>;
   /** If omitted, packed entries are rebuilt and sent like all others. */
   readonly packSender?: PackSender;
 }
 
-/** The last entry that was sent, `blocked` if the transport rejected the message, or null if the range is done. */
+/** The last entry that was sent, `blocked` if the message must be tried again later, or null if the range is done. */
 type SendResult = LogPosition | 'blocked' | null;
 
 /** Whether `range` precedes `next` in the same replication session, without overlapping it. */
@@ -63,6 +73,12 @@ export class AppendSender {
     // A retransmission supersedes the unsent ranges from its start onward, which keeps the queue bounded.
     this.#queues.set(range.to, [...(queue ?? []).filter((queued) => isBefore(queued, range)), range]);
     if (!this.#drainingFollowers.has(range.to)) void this.#drain(range.to);
+  }
+
+  /** A snapshot uses the bulk channel too, because it can hold a megabyte of alert state. */
+  sendSnapshot(message: Snapshot): void {
+    const key = `snapshot ${message.term} ${message.session} ${message.base.position.index}`;
+    this.#options.link.sendUnlessInTransit(toNodeId(message.to), key, { kind: 'raft', message });
   }
 
   #getCached(range: AppendRange): readonly Entry[] | null {
@@ -101,13 +117,13 @@ export class AppendSender {
     try {
       return await this.#sendNextMessage(range);
     } catch (error) {
-      // An entry that is being repaired is not an error. The core requests it again after the next heartbeats.
-      if (!(error instanceof CorruptEntryError) || this.#options.logReader.getRepairError(error.index) === null) {
-        this.#options.logger.error(
-          { peer: range.to, from: range.previousIndex + 1, error: String(error) },
-          'failed to read log entries for a follower; will retry',
-        );
-      }
+      // Wait for the repair. Starting over would resend the entries in flight after every heartbeat.
+      if (error instanceof CorruptEntryError && this.#options.logReader.getRepairError(error.index) !== null)
+        return 'blocked';
+      this.#options.logger.error(
+        { peer: range.to, from: range.previousIndex + 1, error: String(error) },
+        'failed to read log entries for a follower; will retry',
+      );
       this.#options.core.reportUnreachable(range.to);
       return null;
     }
@@ -122,7 +138,11 @@ export class AppendSender {
       const record = await packSender.read(pack);
       if (!this.#isLeaderOf(range.term)) return null;
       // `record` is null if the pack is corrupt. Fall through to reading its entries, which starts their repair.
-      if (record !== null) return packSender.send(range, pack, record) ? pack.end : 'blocked';
+      if (record !== null) {
+        if (!packSender.send(range, pack, record)) return 'blocked';
+        this.#watch(range.to, pack.last);
+        return pack.end;
+      }
     }
     // Stop before the next pack, because the follower keeps only the packs that it receives from their start.
     const lastIndex = pack !== null && pack.first > first ? asIndex(pack.first - 1) : range.lastIndex;
@@ -139,13 +159,25 @@ export class AppendSender {
       first === undefined || first.index === range.previousIndex + 1,
       'the first entry of an append must directly follow its previous index',
     );
+    const { core, link } = this.#options;
     const { lastIndex: _, ...append } = range;
-    const message = { ...append, entries };
-    // An empty append checks whether the appends in flight were lost, so it must follow them on the same connection. If
-    // it overtook them, the follower would reject it, and the leader would send them all again.
-    const hasAppendsInFlight = (this.#options.core.progress?.get(range.to)?.inflightMessages ?? 0) > 0;
-    const channel = entries.length > 0 || hasAppendsInFlight ? 'bulk' : 'control';
-    return this.#options.link.send(toNodeId(range.to), { kind: 'raft', message }, channel);
+    const message = { kind: 'raft', message: { ...append, entries } } as const;
+    const node = toNodeId(range.to);
+    const progress = core.progress?.get(range.to);
+    if (entries.length > 0 && progress?.state !== 'probe') {
+      const isSent = link.send(node, message, 'bulk');
+      if (isSent) this.#watch(range.to, asIndex(range.previousIndex + entries.length));
+      return isSent;
+    }
+    // A probe checks whether earlier appends were lost, so it must follow them on the same connection. If it overtook
+    // them, the follower would reject it, and the leader would send them all again.
+    const isBulkIdle = (progress?.inflightMessages ?? 0) === 0 && link.trackBulk(node).state !== 'in-transit';
+    if (entries.length === 0 && isBulkIdle) return link.send(node, message, 'control');
+    return link.sendUnlessInTransit(node, `probe ${range.term} ${range.session} ${range.previousIndex}`, message);
+  }
+
+  #watch(to: ReplicaId, last: LogIndex): void {
+    this.#options.appendWatcher.onSent(to, last, this.#options.link.trackBulk(toNodeId(to)));
   }
 
   #isLeaderOf(term: Term): boolean {

@@ -7,20 +7,22 @@
  * - Local blocks, which a node in AP mode has already acknowledged from its local log, arrive in `early` messages. They
  *   enter the log in their original order (rule H2), so a block that overtakes its predecessor waits here.
  */
-import { BoundedCache } from '../../platform/bounded-cache.ts';
 import { limits } from '../../common/limits.ts';
+import { BatchDelayEstimator } from '../../platform/batch-delay-estimator.ts';
+import { BoundedCache } from '../../platform/bounded-cache.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Codec } from '../../platform/codec.ts';
 import { minFormatLevelForMergedBlocks } from '../../raft/format-level.ts';
 import type { Proposal } from '../../raft/options.ts';
 import type { Raft } from '../../raft/raft.ts';
 import { type LogIndex, toNodeId, type LocalPosition, type ReplicaId, type Term } from '../../raft/types.ts';
-import { BatchDelayEstimator } from '../../platform/batch-delay-estimator.ts';
 import { readBlockId, readLocalBlockId } from '../../store/blocks/block-format.ts';
 import { BlockMerger } from '../../store/blocks/block-merger.ts';
 import { hashPayload } from '../../store/log/entry.ts';
 import { type LogMetadataTracker, isAtOrBefore } from '../../store/log/log-metadata.ts';
+import { completedDelivery, type Delivery, failedDelivery } from '../transport/delivery.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
+import type { PeerMessage } from '../transport/transport.ts';
 
 /** A block that the leader has received. */
 export interface ReceivedBlock {
@@ -36,7 +38,7 @@ export interface ReceivedBlock {
 export interface InboxOptions {
   readonly self: ReplicaId;
   readonly core: Pick<Raft, 'role' | 'leader' | 'term' | 'commit' | 'last' | 'formatLevel' | 'propose'>;
-  readonly link: Pick<PeerLink, 'send'>;
+  readonly link: Pick<PeerLink, 'send' | 'trackBulk'>;
   readonly clock: Clock;
   readonly codec: Codec;
   readonly metadata: Pick<LogMetadataTracker, 'current'>;
@@ -78,19 +80,20 @@ export class Inbox {
 
   /**
    * Sends a block to the leader of `term`, which may be this replica. `after` is a local block's predecessor (see
-   * `ReceivedBlock`). Returns false if the block cannot be sent now. It may also be lost in transit (rules C2, H2).
+   * `ReceivedBlock`). The delivery is `lost` if the block cannot be sent now (rules C2, H2).
    */
-  send(term: Term, payload: Uint8Array, after?: LocalPosition | null): boolean {
+  send(term: Term, payload: Uint8Array, after?: LocalPosition | null): Delivery {
     const { core, self, link } = this.#options;
     const { leader } = core;
-    if (leader === null || term !== core.term) return false;
+    if (leader === null || term !== core.term) return failedDelivery;
     if (leader === self) {
       this.receive({ term, payload, after, sender: self });
-      return true;
+      return completedDelivery;
     }
     const leaderNode = toNodeId(leader);
-    if (after === undefined) return link.send(leaderNode, { kind: 'forward', term, payload }, 'bulk');
-    return link.send(leaderNode, { kind: 'early', term, after, payload }, 'bulk');
+    const message: PeerMessage =
+      after === undefined ? { kind: 'forward', term, payload } : { kind: 'early', term, after, payload };
+    return link.send(leaderNode, message, 'bulk') ? link.trackBulk(leaderNode) : failedDelivery;
   }
 
   /** Drops the block unless this replica is the leader of its term. The sender then retries (rules C2, H2). */

@@ -57,7 +57,7 @@ export class LeaderChangeTracker {
     const waiter: Waiter = { previous, target, settle };
     this.#waiters.add(waiter);
     const cancelDeadline = this.#options.clock.after(timeoutMs, () => {
-      const message = `no new leader was elected within ${timeoutMs} ms: check \`quorate cluster status\` for missing nodes`;
+      const message = `no new leader was elected within ${timeoutMs} ms: see \`quorate cluster status\``;
       settle(new QuorateError('unavailable', message));
     });
     return { nextLeader: promise, fail: settle };

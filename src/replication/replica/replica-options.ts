@@ -4,7 +4,7 @@ import type { Clock } from '../../platform/clock.ts';
 import type { Codec } from '../../platform/codec.ts';
 import type { Executor } from '../../platform/executor.ts';
 import type { Random } from '../../platform/random.ts';
-import type { BootId, LogPosition, ReplicaId, Term, TermRun } from '../../raft/types.ts';
+import type { BootId, LogIndex, LogPosition, ReplicaId, Term, TermRun } from '../../raft/types.ts';
 import type { BlockLog } from '../../store/log/block-log.ts';
 import type { HardStateFile } from '../../store/log/hard-state.ts';
 import type { LogMetadataTracker } from '../../store/log/log-metadata.ts';
@@ -49,7 +49,9 @@ export interface ReplicaOptions {
   readonly onCaughtUp?: () => void;
   /** Called when an increase of the format level is committed. */
   readonly onFormatLevelChange: (level: number) => void;
-  readonly link: Pick<PeerLink, 'send'>;
+  readonly link: Pick<PeerLink, 'send' | 'sendUnlessInTransit' | 'trackBulk'>;
+  /** Returns the end of a peer's log, as of its last report. */
+  readonly getReportedLastIndex: (peer: ReplicaId) => LogIndex;
   readonly packSender?: PackSender;
   /** Whether the leader may append blocks right now. Defaults to always. */
   readonly canAcceptBlocks?: () => boolean;

@@ -31,18 +31,21 @@ import {
   type Term,
 } from '../../raft/types.ts';
 import { decodeTrim } from '../../store/log/trim-record.ts';
+import { type Delivery, failedDelivery } from '../transport/delivery.ts';
 import { AppendSender } from './append-sender.ts';
+import { AppendWatcher } from './append-watcher.ts';
 import { Applier } from './applier.ts';
 import { ControlProposer } from './control-proposer.ts';
 import { FollowerLagTracker } from './follower-lag.ts';
-import { WriteSampler } from './write-sampler.ts';
 import { type ReceivedBlock, Inbox } from './inbox.ts';
 import { LeaderChangeTracker } from './leader-changes.ts';
 import type { LogConsumer } from './log-consumer.ts';
+import type { LogProgress } from './loss-detector.ts';
 import { ProposalTracker, type ProposalOutcome, createWriteUnavailableError } from './proposals.ts';
 import { ReadIndexQueue } from './read-index-queue.ts';
 import type { ReplicaOptions } from './replica-options.ts';
 import { restoreCore } from './restore-core.ts';
+import { WriteSampler } from './write-sampler.ts';
 import { WriteLatencyTracker } from './write-times.ts';
 
 export class Replica {
@@ -77,6 +80,7 @@ export class Replica {
   readonly #applier: Applier;
   readonly #inbox: Inbox;
   readonly #appendSender: AppendSender;
+  readonly #appendWatcher: AppendWatcher;
   /** Messages that are waiting for their term and vote to be durable. */
   #heldMessages: { readonly termVoteVersion: number; readonly message: OutgoingMessage }[] = [];
   /** Incremented whenever the term or vote changes. */
@@ -110,14 +114,15 @@ export class Replica {
     this.#lastNotifiedBaseIndex = options.log.durableBase;
     this.#lastNotifiedFormatLevel = core.formatLevel;
     options.logReader.setRaftState({ committed: () => core.commit, termAt: (index) => core.termAt(index) });
-    this.#appendSender = new AppendSender({ ...options, core });
+    this.#appendWatcher = new AppendWatcher(core);
+    this.#appendSender = new AppendSender({ ...options, core, appendWatcher: this.#appendWatcher });
     this.#inbox = new Inbox({
       ...options,
       core,
-      isWriting: () => this.#activeFlush !== null,
+      isWriting: () => this.isWriting,
       onBatchReady: this.#appendBlocks,
     });
-    this.proposals = new ProposalTracker({ ...options, inbox: this.#inbox });
+    this.proposals = new ProposalTracker({ ...options, inbox: this.#inbox, getLogProgress: () => this.logProgress });
     this.leaderChanges = new LeaderChangeTracker({ ...options, core, wake: this.#wake });
     const applied = getMinApplied(options.consumers);
     this.#readQueue = new ReadIndexQueue({ ...options, core, wake: this.#wake }, applied);
@@ -153,6 +158,18 @@ export class Replica {
     const { role, leader, term, commit, transferTarget, lostTail, configuration, formatLevel } = this.#core;
     const [applied, last] = [this.#applier.applied, this.#core.last.index];
     return { role, leader, term, commit, applied, last, transferTarget, lostTail, configuration, formatLevel };
+  }
+
+  /** Whether a write to the log is in progress. */
+  get isWriting(): boolean {
+    return this.#activeFlush !== null;
+  }
+
+  get logProgress(): LogProgress {
+    const { leader, last } = this.#core;
+    const isFollowing = leader !== null && leader !== this.#options.self;
+    const reportedLast = isFollowing ? this.#options.getReportedLastIndex(leader) : last.index;
+    return { applied: this.#applier.applied, leaderLast: reportedLast };
   }
 
   /**
@@ -206,11 +223,11 @@ export class Replica {
 
   /**
    * Sends a local block to the leader, which may be this replica. `predecessor` is null if the preceding block is known
-   * to be in the log. Returns false if the block cannot be sent now. It may also be lost in transit, so the caller
-   * retransmits it until it is applied (rule H2).
+   * to be in the log. The delivery is `lost` if the block cannot be sent now. The caller retransmits a lost block
+   * until it is applied (rule H2).
    */
-  sendLocalBlock(payload: Uint8Array, predecessor: LocalPosition | null): boolean {
-    return !this.#stopped && this.#inbox.send(this.#core.term, payload, predecessor);
+  sendLocalBlock(payload: Uint8Array, predecessor: LocalPosition | null): Delivery {
+    return this.#stopped ? failedDelivery : this.#inbox.send(this.#core.term, payload, predecessor);
   }
 
   /** Rewrites the hard state, for example because the end of the local log has advanced (rule H12). */
@@ -340,6 +357,7 @@ export class Replica {
   #tick(): void {
     if (this.#stopped) return;
     this.#runOrFail(() => {
+      this.#appendWatcher.tick();
       this.#core.tick();
       this.proposals.tick();
       if (this.isLeaderless) {
@@ -468,6 +486,7 @@ export class Replica {
     const messages = this.#heldMessages.splice(0, firstHeld < 0 ? this.#heldMessages.length : firstHeld);
     for (const { message } of messages) {
       if (message.type === 'append') this.#appendSender.send(message);
+      else if (message.type === 'snapshot') this.#appendSender.sendSnapshot(message);
       else this.#options.link.send(toNodeId(message.to), { kind: 'raft', message });
     }
   }

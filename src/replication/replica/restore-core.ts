@@ -41,6 +41,7 @@ export async function restoreCore(options: ReplicaOptions, applied: LogIndex): P
     inflightLimits: { maxMessages: limits.inflightMessagesMax, maxBytes: limits.inflightBytesMax },
     maxAppendEntries: limits.appendEntriesMax,
     maxAppendBytes: limits.appendBytesMax,
+    maxProbeBytes: limits.probeBytesMax,
     maxMembers: limits.votersMax,
     maxUncommittedBytes: limits.uncommittedBytesMax,
     maxUnsyncedBytes: limits.unsyncedBytesMax,

@@ -12,8 +12,8 @@ import type { TraceIndexer } from '../../store/index/trace-indexer.ts';
 import { encodeEntry } from '../../store/log/entry.ts';
 import type { LogReader } from '../../store/log/log-reader.ts';
 import { mayHaveDeletedSpans } from '../../store/packs/deleted-spans.ts';
-import { Pack } from '../../store/packs/pack.ts';
 import type { PackedLogStore } from '../../store/packs/packed-log-store.ts';
+import { Pack } from '../../store/packs/pack.ts';
 import type { TombstoneSet } from '../../store/tombstone-set.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
@@ -47,6 +47,7 @@ export class Donor {
     options.link.register({
       'transfer-request': ({ requestId, request }, from) => {
         if (this.#isStopped || this.#activeRequests.has(from.node)) return;
+        if (options.link.isInTransit(from.node, `chunk ${requestId}`)) return;
         const response = this.#respond(from, requestId, request).finally(() => this.#activeRequests.delete(from.node));
         this.#activeRequests.set(from.node, response);
       },
@@ -58,7 +59,9 @@ export class Donor {
     const send = (chunk: Chunk): void => {
       const payload = encodeChunk(chunk);
       const response = { kind: 'transfer-response', requestId, digest: sha256Hex(payload), payload } as const;
-      if (!this.#isStopped) this.#options.link.send(to.node, response, chunk.parts.length > 0 ? 'bulk' : 'control');
+      if (this.#isStopped) return;
+      if (chunk.parts.length > 0) this.#options.link.sendUnlessInTransit(to.node, `chunk ${requestId}`, response);
+      else this.#options.link.send(to.node, response);
     };
     try {
       const isMember = hasMember(this.#options.replica.configuration.configuration, to.replica);

@@ -1,6 +1,7 @@
 /**
  * Requests chunks from donors, one at a time, and verifies their digests. Requests are idempotent, and are resent with
- * exponential backoff, because the transport may drop either message.
+ * exponential backoff, because the transport may drop either message. The donor ignores a request whose response is
+ * in transit, and the client does not give up while data is arriving (rule C11 in docs/protocol.md).
  */
 import type { Limits } from '../../common/limits.ts';
 import { sha256Hex } from '../../platform/digest.ts';
@@ -11,7 +12,7 @@ import type { BootId, NodeId } from '../../raft/types.ts';
 import { CorruptionError } from '../../store/storage-errors.ts';
 import type { PeerRegistry } from '../membership/peers.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
-import type { PeerMessage, TransferRequest } from '../transport/transport.ts';
+import type { PeerMessage, TransferRequest, Transport } from '../transport/transport.ts';
 import { type Chunk, decodeChunk } from './chunk.ts';
 
 export interface TransferClientOptions {
@@ -19,6 +20,7 @@ export interface TransferClientOptions {
   readonly limits: Pick<Limits, 'transferTimeoutMs'>;
   readonly bootId: BootId;
   readonly link: PeerLink;
+  readonly transport: Pick<Transport, 'getReceivedBulkBytes'>;
   readonly peers: Pick<PeerRegistry, 'connected' | 'get'>;
 }
 
@@ -73,19 +75,24 @@ export class TransferClient {
   }
 
   async #exchange(donor: NodeId, request: TransferRequest): Promise<TransferResponse> {
-    const { platform, limits, bootId, link } = this.#options;
+    const { platform, limits, bootId, link, transport } = this.#options;
     const startMs = platform.clock.monotonicMs();
     this.#requestCount += 1;
     const requestId = `${bootId}-${this.#requestCount}`;
     this.#pending = { requestId, response: null };
     try {
+      let deadlineMs = startMs + limits.transferTimeoutMs;
       for (let delayMs = Math.max(minResendMs, 4 * this.#lastRoundTripMs); !this.#isStopped; delayMs *= 2) {
-        const remainingMs = startMs + limits.transferTimeoutMs - platform.clock.monotonicMs();
+        const remainingMs = deadlineMs - platform.clock.monotonicMs();
         if (remainingMs < 1 || !link.send(donor, { kind: 'transfer-request', requestId, request })) break;
+        const receivedBytes = transport.getReceivedBulkBytes(donor);
         await this.#sleeper.sleep(Math.min(delayMs, remainingMs));
-        if (this.#pending.response === null) continue;
-        this.#lastRoundTripMs = platform.clock.monotonicMs() - startMs;
-        return this.#pending.response;
+        if (this.#pending.response !== null) {
+          this.#lastRoundTripMs = platform.clock.monotonicMs() - startMs;
+          return this.#pending.response;
+        }
+        if (transport.getReceivedBulkBytes(donor) !== receivedBytes)
+          deadlineMs = platform.clock.monotonicMs() + limits.transferTimeoutMs;
       }
     } finally {
       this.#pending = null;

@@ -14,7 +14,7 @@ import { decodeTrim, encodeTrim } from '../../store/log/trim-record.ts';
 import { hash, list, logIndex, replicaId, shape, wholeNumber } from '../../store/shape.ts';
 import { packFields, type HeaderFields, FrameError, readHeader, unpackFields } from './frame-header.ts';
 import { encodeFrame, type Frame, getHeaderFields } from './frame.ts';
-import { maxLongStringLength, type PeerMessage, peerMessage } from './transport.ts';
+import { truncateLongString, type PeerMessage, peerMessage } from './transport.ts';
 
 /** Returns the size of the blocks in `message`, which approximates its encoded size without encoding it. */
 export function getPayloadBytes(message: PeerMessage): number {
@@ -67,10 +67,10 @@ function splitMessage(message: Message | Exclude<PeerMessage, { kind: 'raft' }>)
     const body = packFields(policy);
     return { fields: { ...fields, crc: crc32(body) }, body: [body] };
   }
-  // An error message (`sentence`) can quote user input, and the receiver closes the connection if it is too long.
-  if ('result' in message && 'sentence' in message.result && message.result.sentence.length > maxLongStringLength) {
-    const truncatedText = `${message.result.sentence.slice(0, maxLongStringLength - 1).toWellFormed()}…`;
-    return { fields: { ...message, result: { ...message.result, sentence: truncatedText } } };
+  // An error message (`sentence`) can quote user input.
+  if ('result' in message && 'sentence' in message.result) {
+    const sentence = truncateLongString(message.result.sentence);
+    return { fields: { ...message, result: { ...message.result, sentence } } };
   }
   return { fields: message };
 }

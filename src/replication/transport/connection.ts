@@ -1,14 +1,15 @@
 /**
  * A framed connection over one pipe. It reads frames and responds to pings, and closes after an idle timeout or on
- * malformed input. `onClosed` is called exactly once with the reason, whichever side closed the connection.
+ * malformed input. Each pong is a receipt for all bytes read so far. `onClosed` is called exactly once with the reason, whichever side closed the connection.
  */
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Pipe } from '../../platform/pipe.ts';
+import type { OutgoingStream } from './delivery.ts';
+import { FrameError } from './frame-header.ts';
 import { FrameReader, type Frame } from './frame.ts';
 import { decodeSignal, encodeSignal, maxHandshakeBytes, type Signal } from './handshake.ts';
-import type { PeerRejection } from './transport.ts';
-import { FrameError } from './frame-header.ts';
+import type { Channel, PeerRejection } from './transport.ts';
 
 export interface ConnectionEvents {
   /** Handles a handshake signal. May throw a `FrameError`, which closes the connection. */
@@ -19,10 +20,24 @@ export interface ConnectionEvents {
   onClosed(reason: string, isProtocolError: boolean): void;
 }
 
-const pingFrame = encodeSignal({ signal: 'ping' });
-const pongFrame = encodeSignal({ signal: 'pong' });
+export const closedByPeerReason = 'connection closed by peer';
 
-export class Connection {
+const pingFrame = encodeSignal({ signal: 'ping' });
+
+export interface AdmissionOptions {
+  readonly channel: Channel;
+  /** The dialer sends messages and pings. The listener sends only pongs. */
+  readonly role: 'dialer' | 'listener';
+}
+
+export const idleTimeoutsMs = { control: limits.controlSilenceMs, bulk: limits.bulkSilenceMs } as const;
+/**
+ * The longest time for which a listener leaves bytes unconfirmed. On a slow link, pings wait behind messages, so
+ * unsolicited pongs also keep the dialer from closing a connection that is still delivering data.
+ */
+const receiptDelaysMs = { control: 2 * limits.pingMs, bulk: limits.bulkReceiptMs } as const;
+
+export class Connection implements OutgoingStream {
   readonly #pipe: Pipe;
   readonly #clock: Clock;
   readonly #reader: FrameReader;
@@ -32,8 +47,12 @@ export class Connection {
   #lastActivityMs: number;
   #lastCheckMs: number;
   #lastQueuedBytes = 0;
-  /** When the last pong was sent. Null unless this is an admitted connection on which the peer sends the pings. */
-  #lastPongMs: number | null = null;
+  #sentBytes = 0;
+  #confirmedBytes: number | null = null;
+  #receivedBytes = 0;
+  /** Null unless this is an admitted listener. */
+  #receiptDelayMs: number | null = null;
+  #cancelReceipt: (() => void) | null = null;
   #cancelTimer: () => void;
 
   constructor(pipe: Pipe, clock: Clock, events: ConnectionEvents) {
@@ -44,25 +63,47 @@ export class Connection {
     this.#lastActivityMs = this.#lastCheckMs = clock.monotonicMs();
     this.#cancelTimer = clock.after(limits.connectTimeoutMs, () => this.close('handshake timed out'));
     pipe.onData = (bytes) => this.#receive(bytes);
-    pipe.onClose = () => this.close('connection closed by peer');
+    pipe.onClose = () => this.close(closedByPeerReason);
   }
 
   get queuedBytes(): number {
     return this.#pipe.queuedBytes;
   }
 
+  get isOpen(): boolean {
+    return this.#isOpen;
+  }
+
+  get sentBytes(): number {
+    return this.#sentBytes;
+  }
+
+  get confirmedBytes(): number | null {
+    return this.#confirmedBytes;
+  }
+
+  /** The bytes of entries and other payloads that have arrived, including those of an incomplete message. */
+  get receivedBodyBytes(): number {
+    return this.#reader.totalBodyBytes;
+  }
+
   /** Marks the peer as admitted, which allows large frames and starts the idle timer. */
-  admit(options: { readonly idleTimeoutMs: number; readonly shouldSendPings: boolean }): void {
+  admit({ channel, role }: AdmissionOptions): void {
     this.#isAdmitted = true;
     this.#reader.setMaxFrameBytes(limits.frameBytesMax);
     this.#cancelTimer();
     this.#lastActivityMs = this.#lastCheckMs = this.#clock.monotonicMs();
-    if (!options.shouldSendPings) this.#lastPongMs = this.#lastActivityMs;
-    this.#scheduleIdleCheck(options.idleTimeoutMs, options.shouldSendPings);
+    this.#scheduleIdleCheck(idleTimeoutsMs[channel], role === 'dialer');
+    if (role === 'dialer') return;
+    this.#receiptDelayMs = receiptDelaysMs[channel];
+    // The first receipt shows the dialer that it can rely on receipts.
+    if (channel === 'bulk') this.#sendPong();
   }
 
   send(chunks: readonly Uint8Array[]): void {
-    if (this.#isOpen) this.#pipe.write(chunks);
+    if (!this.#isOpen) return;
+    for (const chunk of chunks) this.#sentBytes += chunk.length;
+    this.#pipe.write(chunks);
   }
 
   sendSignal(signal: Signal): void {
@@ -81,6 +122,7 @@ export class Connection {
     if (!this.#isOpen) return;
     this.#isOpen = false;
     this.#cancelTimer();
+    this.#cancelReceipt?.();
     this.#reader.stop();
     this.#pipe.close();
     this.#events.onClosed(reason, isProtocolError);
@@ -89,20 +131,21 @@ export class Connection {
   #receive(bytes: Uint8Array): void {
     if (!this.#isOpen) return;
     this.#lastActivityMs = this.#clock.monotonicMs();
+    this.#receivedBytes += bytes.length;
+    if (this.#receiptDelayMs !== null)
+      this.#cancelReceipt ??= this.#clock.after(this.#receiptDelayMs, () => this.#sendPong());
     try {
       this.#reader.push(bytes);
     } catch (error) {
       if (!(error instanceof FrameError)) throw error;
       this.close(`protocol error: ${error.message}`, true);
     }
-    // On a slow link, the peer's pings wait behind its messages, and a socket reports no progress until a whole write
-    // has completed. An unsolicited pong keeps the peer from closing a connection that is still delivering data.
-    if (this.#lastPongMs !== null && this.#lastActivityMs - this.#lastPongMs > 2 * limits.pingMs) this.#sendPong();
   }
 
   #sendPong(): void {
-    if (this.#lastPongMs !== null) this.#lastPongMs = this.#lastActivityMs;
-    this.send(pongFrame);
+    this.#cancelReceipt?.();
+    this.#cancelReceipt = null;
+    this.sendSignal({ signal: 'pong', received: this.#receivedBytes });
   }
 
   #handleFrame(frame: Frame): void {
@@ -112,6 +155,7 @@ export class Connection {
       this.#events.onMessage(frame);
     } else if (signal.signal === 'ping') this.#sendPong();
     else if (signal.signal !== 'pong') this.#events.onSignal(signal);
+    else if (signal.received !== undefined) this.#confirmedBytes = Math.min(signal.received, this.#sentBytes);
   }
 
   #scheduleIdleCheck(idleTimeoutMs: number, shouldSendPings: boolean): void {
@@ -133,6 +177,3 @@ export class Connection {
     });
   }
 }
-
-/** The idle timeout of each channel. */
-export const idleTimeoutsMs = { control: limits.controlSilenceMs, bulk: limits.bulkSilenceMs } as const;

@@ -6,8 +6,8 @@
  * The header describes the frame, and the body holds raw entries or blocks. Network input is untrusted: lengths are
  * checked before memory is allocated, and the first error throws a `FrameError`, after which the stream is unusable.
  */
-import { crc32 } from '../../platform/digest.ts';
 import { limits } from '../../common/limits.ts';
+import { crc32 } from '../../platform/digest.ts';
 import { findValueEnd, type HeaderFields, FrameError, unpackFields } from './frame-header.ts';
 
 export interface Frame {
@@ -51,6 +51,8 @@ function computeChecksum(lengths: Uint8Array, header: Uint8Array): number {
 
 /** Splits a byte stream into frames. */
 export class FrameReader {
+  /** The body bytes of all frames so far, including an incomplete one. */
+  totalBodyBytes = 0;
   readonly #onFrame: (frame: Frame) => void;
   #maxFrameBytes: number;
   /** Buffers the prefix and header of the current frame while they are incomplete. */
@@ -123,6 +125,7 @@ export class FrameReader {
     const chunk = bytes.subarray(0, this.#body.length - this.#bodyBytesRead);
     this.#body.set(chunk, this.#bodyBytesRead);
     this.#bodyBytesRead += chunk.length;
+    this.totalBodyBytes += chunk.length;
     if (this.#bodyBytesRead === this.#body.length) this.#emitFrame();
     return bytes.subarray(chunk.length);
   }

@@ -4,16 +4,16 @@
  * a peer that speaks another protocol version, belongs to another cluster, has the same ID or is not the expected node,
  * or if either side cannot read the other's format level.
  */
+import { getManualPagePath } from '../../common/program-files.ts';
 import { formatCertificateNames } from '../../platform/certificates.ts';
 import type { TlsIdentity } from '../../platform/pipe.ts';
 import { findClusterMismatch } from '../../raft/cluster-id.ts';
 import { firstReleaseByFormatLevel } from '../../raft/format-level.ts';
 import { isNodeId, type NodeId, toNodeId } from '../../raft/types.ts';
-import { oneOf, nodeId, nullable, type Read, shortString, variants } from '../../store/shape.ts';
+import { nodeId, nullable, oneOf, optional, type Read, shortString, variants, wholeNumber } from '../../store/shape.ts';
 import { packFields, FrameError, readHeader } from './frame-header.ts';
 import { encodeFrame, type Frame, getHeaderFields } from './frame.ts';
 import { hello, type Hello, type PeerRejection, rejectionCodes, longString } from './transport.ts';
-import { getManualPagePath } from '../../common/program-files.ts';
 
 export type Signal = Read<typeof signalSchema>;
 const signalSchema = variants('signal', {
@@ -22,7 +22,8 @@ const signalSchema = variants('signal', {
   welcome: { hello: readValidHello },
   refuse: { code: readRejectionCode, sentence: longString },
   ping: {},
-  pong: {},
+  /** `received` counts all bytes that the sender has read on this connection. Releases up to 1.1 omit it. */
+  pong: { received: optional(wholeNumber) },
 });
 
 function readValidHello(value: unknown): Hello {

@@ -3,14 +3,15 @@
  * peer's addresses in order. Rounds are separated by an exponential backoff with jitter, from 50 ms to 2 s, which a
  * successful handshake resets. This node sends messages on the connection, and the peer sends only signals.
  */
-import { Backoff } from '../../platform/backoff.ts';
 import { toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
+import { Backoff } from '../../platform/backoff.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { type Address, formatAddress, type Pipe, type PipeNetwork, type TlsIdentity } from '../../platform/pipe.ts';
 import type { Random } from '../../platform/random.ts';
 import type { NodeId } from '../../raft/types.ts';
-import { Connection, idleTimeoutsMs } from './connection.ts';
+import { Connection } from './connection.ts';
+import { type Delivery, failedDelivery, StreamDelivery } from './delivery.ts';
 import { FrameError } from './frame-header.ts';
 import { checkCertificateName, type Signal, checkTlsAuthentication } from './handshake.ts';
 import type { Channel, Hello, PeerRejection } from './transport.ts';
@@ -137,6 +138,13 @@ export class OutboundConnection {
     return true;
   }
 
+  /** Tracks all that has been sent so far. */
+  trackDelivery(): Delivery {
+    return this.#connection === null || this.#peerHello === null
+      ? failedDelivery
+      : new StreamDelivery(this.#connection);
+  }
+
   /** Closes the connection and redials after the minimum backoff. */
   reconnect(reason: string): void {
     this.#backoff.reset();
@@ -179,7 +187,7 @@ export class OutboundConnection {
         this.#backoff.reset();
         this.#rejection = null;
         this.#peerHello = signal.hello;
-        connection.admit({ idleTimeoutMs: idleTimeoutsMs[this.#options.channel], shouldSendPings: true });
+        connection.admit({ channel: this.#options.channel, role: 'dialer' });
         this.#options.onUp(signal.hello, this.#identity);
         return;
       }

@@ -4,10 +4,13 @@
  * Each node dials every peer and sends only on the connections that it dialed. On accepted connections it only reads
  * and responds to pings. Two nodes therefore have four connections between them, and simultaneous dials do not
  * conflict. If the network fails in one direction, only the messages in that direction stop.
+ *
+ * When a control connection fails, the bulk connection is replaced too, because it shares the path and would take
+ * longer to time out. The reverse does not hold: elections and reads must survive a congested bulk connection.
  */
 import { limits } from '../../common/limits.ts';
-import type { Clock } from '../../platform/clock.ts';
 import { formatCertificateNames } from '../../platform/certificates.ts';
+import type { Clock } from '../../platform/clock.ts';
 import { unresolvedNameMessage, allInterfaces } from '../../platform/hosts.ts';
 import {
   type Address,
@@ -20,7 +23,8 @@ import {
 import type { Random } from '../../platform/random.ts';
 import type { NodeId } from '../../raft/types.ts';
 import { decodeMessage, encodeMessage, getPayloadBytes } from './codec.ts';
-import { Connection, idleTimeoutsMs } from './connection.ts';
+import { closedByPeerReason, Connection } from './connection.ts';
+import { type Delivery, failedDelivery } from './delivery.ts';
 import { FrameError } from './frame-header.ts';
 import {
   checkCertificateName,
@@ -29,9 +33,18 @@ import {
   type Signal,
   checkTlsAuthentication,
 } from './handshake.ts';
-import { OutboundConnection } from './outbound-connection.ts';
 import { getMessageFormatLevel } from './message-level.ts';
-import type { Channel, Hello, PeerMessage, PeerRejection, Transport, TransportHandlers } from './transport.ts';
+import { OutboundConnection, type OutboundConnectionOptions } from './outbound-connection.ts';
+import {
+  type BrokenLink,
+  type Channel,
+  type Hello,
+  type PeerMessage,
+  type PeerRejection,
+  type Transport,
+  type TransportHandlers,
+  truncateLongString,
+} from './transport.ts';
 
 export interface TcpTransportOptions {
   readonly self: NodeId;
@@ -58,11 +71,15 @@ type RunningState = { readonly hello: () => Hello; readonly handlers: TransportH
 /** The admitted peer of an inbound connection. `name` identifies the connection, and is also used in log messages. */
 type InboundPeer = { readonly hello: Hello; readonly name: string };
 
+type OutboundHandlers = Pick<OutboundConnectionOptions, 'onUp' | 'onDown' | 'onFailed' | 'onRejected'>;
+
 export class TcpTransport implements Transport {
   readonly #options: TcpTransportOptions;
   #addressesByPeer: ReadonlyMap<NodeId, readonly string[]> = new Map();
   readonly #outboundConnections = new Map<NodeId, Record<Channel, OutboundConnection>>();
   #joinConnection: OutboundConnection | null = null;
+  /** The last error of each outbound connection that is down. */
+  readonly #linkErrors: Readonly<Record<Channel, Map<NodeId, string>>> = { control: new Map(), bulk: new Map() };
   /** Admitted inbound connections, keyed by channel and node. */
   readonly #inboundConnections = new Map<string, Connection>();
   /** Inbound connections whose peer has not identified itself yet. */
@@ -107,6 +124,8 @@ export class TcpTransport implements Transport {
       if (this.#addressesByPeer.has(peer)) continue;
       this.#outboundConnections.delete(peer);
       closeBothChannels(pair, `${peer} is no longer a member`);
+      this.#linkErrors.control.delete(peer);
+      this.#linkErrors.bulk.delete(peer);
     }
     for (const peer of this.#addressesByPeer.keys()) {
       if (this.#outboundConnections.has(peer)) continue;
@@ -135,6 +154,22 @@ export class TcpTransport implements Transport {
     return outbound.send(encodeMessage(message));
   }
 
+  trackBulk(to: NodeId): Delivery {
+    return this.#outboundConnections.get(to)?.bulk.trackDelivery() ?? failedDelivery;
+  }
+
+  getReceivedBulkBytes(from: NodeId): number {
+    return this.#inboundConnections.get(nameInboundConnection('bulk', from))?.receivedBodyBytes ?? 0;
+  }
+
+  get brokenLinks(): readonly BrokenLink[] {
+    const { control, bulk } = this.#linkErrors;
+    return [
+      ...[...control].map(([to, error]) => ({ to, channel: 'control', error }) as const),
+      ...[...bulk].flatMap(([to, error]) => (control.has(to) ? [] : [{ to, channel: 'bulk', error } as const])),
+    ];
+  }
+
   onHelloChanged(): void {
     if (this.#runningState === null || this.#cancelReconnect !== null) return;
     this.#cancelReconnect = this.#options.clock.after(reconnectDelayMs, () => {
@@ -161,7 +196,6 @@ export class TcpTransport implements Transport {
 
   #createOutbound(peer: NodeId | null, channel: Channel): OutboundConnection {
     const { network, clock, random, join } = this.#options;
-    const name = peer ?? 'the --join node';
     return new OutboundConnection({
       peer,
       channel,
@@ -174,26 +208,70 @@ export class TcpTransport implements Transport {
       random,
       getHello: () => this.#getHello(),
       checkHello: (hello) => this.#checkHello(hello, peer),
+      ...(peer !== null && channel === 'bulk' ? this.#createBulkHandlers(peer) : this.#createControlHandlers(peer)),
+    });
+  }
+
+  #createControlHandlers(peer: NodeId | null): OutboundHandlers {
+    const name = peer ?? 'the --join node';
+    const recordError = (error: string): void => {
+      if (peer !== null) this.#linkErrors.control.set(peer, truncateLongString(error));
+    };
+    return {
       onUp: (hello, identity) => {
-        if (channel === 'bulk') return;
+        this.#linkErrors.control.delete(hello.node);
+        // An error from while the peer was unreachable is outdated, and must not be blamed on the bulk channel.
+        if (this.#linkErrors.bulk.delete(hello.node)) this.#outboundConnections.get(hello.node)?.bulk.redialNow();
         const plaintextNote = identity?.kind === 'plain' ? ` without TLS (${identity.reason})` : '';
         this.#log(name, `connected to ${hello.node}${plaintextNote}`);
         this.#runningState?.handlers.onUp(hello);
       },
       onDown: (reason) => {
-        if (channel === 'bulk') return;
-        if (reason !== helloChangedReason) this.#log(name, `lost connection to ${name}: ${reason}`);
-        if (peer !== null) this.#runningState?.handlers.onDown(peer);
+        if (reason !== helloChangedReason) {
+          recordError(reason);
+          this.#log(name, `lost connection to ${name}: ${reason}`);
+        }
+        if (peer === null) return;
+        if (this.#runningState !== null) this.#outboundConnections.get(peer)?.bulk.reconnect(reason);
+        this.#runningState?.handlers.onDown(peer);
       },
       onFailed: (reason) => {
-        if (channel === 'bulk' || reason === helloChangedReason) return;
+        if (reason === helloChangedReason) return;
+        recordError(reason);
         this.#log(name, `failed to connect to ${name} (${reason}); will retry. ${suggestFix(reason, name)}`);
       },
-      onRejected: ({ code, sentence: message }, isFromPeer) => {
-        this.#log(name, isFromPeer ? `rejected by ${name}: ${message}` : `rejected peer ${name}: ${message}`);
-        if (isFromPeer && peer !== null) this.#runningState?.handlers.onRejected(peer, { code, sentence: message });
+      onRejected: (rejection, isFromPeer) => {
+        const error = describeRejection(name, rejection, isFromPeer);
+        recordError(error);
+        this.#log(name, error);
+        if (isFromPeer && peer !== null) this.#reportRejection(peer, rejection);
       },
-    });
+    };
+  }
+
+  /** Logs only the failures that do not also affect the control connection. */
+  #createBulkHandlers(peer: NodeId): OutboundHandlers {
+    const subject = `bulk connection to ${peer}`;
+    const recordFailure = (reason: string): void => {
+      if (reason === helloChangedReason) return;
+      this.#linkErrors.bulk.set(peer, truncateLongString(reason));
+      // A peer that stops closes both connections, in either order.
+      if (this.#outboundConnections.get(peer)?.control.peerHello != null && reason !== closedByPeerReason)
+        this.#log(subject, `${subject} failed, although the control connection works (${reason}); will retry`);
+    };
+    return {
+      onUp: () => {
+        this.#linkErrors.bulk.delete(peer);
+        if (this.#lastLoggedBySubject.has(subject)) this.#log(subject, `${subject} restored`);
+      },
+      onDown: recordFailure,
+      onFailed: recordFailure,
+      onRejected: (rejection, isFromPeer) => recordFailure(describeRejection(peer, rejection, isFromPeer)),
+    };
+  }
+
+  #reportRejection(peer: NodeId, { code, sentence }: PeerRejection): void {
+    this.#runningState?.handlers.onRejected(peer, { code, sentence });
   }
 
   #getHello(): Hello {
@@ -273,13 +351,13 @@ export class TcpTransport implements Transport {
       connection.reject(rejection);
       return null;
     }
-    const name = `${channel} connection from ${hello.node}`;
+    const name = nameInboundConnection(channel, hello.node);
     this.#unidentifiedConnections.delete(connection);
     const previous = this.#inboundConnections.get(name);
     this.#inboundConnections.set(name, connection);
     previous?.close('replaced by a newer connection');
     connection.sendSignal({ signal: 'welcome', hello: this.#getHello() });
-    connection.admit({ idleTimeoutMs: idleTimeoutsMs[channel], shouldSendPings: false });
+    connection.admit({ channel, role: 'listener' });
     this.#ensureOutbound(hello, channel);
     // This node does not dial nodes outside its peer list, so this connection is the only sign that the node is up.
     if (channel === 'control' && !this.#addressesByPeer.has(hello.node)) {
@@ -323,7 +401,7 @@ export class TcpTransport implements Transport {
   #onRejectedBy(node: NodeId, connection: Connection, { code, sentence: message }: PeerRejection): void {
     this.#log(`from ${node}`, `rejected by ${node}: ${message}`);
     connection.close(message);
-    this.#runningState?.handlers.onRejected(node, { code, sentence: message });
+    this.#reportRejection(node, { code, sentence: message });
   }
 
   /** Suppresses repeated messages about a subject, because a rejected peer retries every two seconds. */
@@ -335,9 +413,16 @@ export class TcpTransport implements Transport {
   }
 }
 
+const nameInboundConnection = (channel: Channel, from: NodeId): string => `${channel} connection from ${from}`;
+
+const describeRejection = (peer: string, { sentence }: PeerRejection, isFromPeer: boolean): string =>
+  `${isFromPeer ? 'rejected by' : 'rejected peer'} ${peer}: ${sentence}`;
+
+/** An invalid certificate never gets here, because it causes a rejection that names the certificate. */
 function suggestFix(reason: string, name: string): string {
   if (reason.includes(unresolvedNameMessage)) return 'Check DNS and /etc/hosts on this machine';
-  if (/\b(certificate|TLS)\b/.test(reason)) return 'Check the --peer-tls certificates on both nodes';
+  if (reason.includes('handshake timed out'))
+    return `The address accepts connections but does not respond: check that ${name} is not paused, and that the network passes large packets (MTU)`;
   return `Check that ${name} is running and reachable`;
 }
 

@@ -11,6 +11,7 @@ import { spaceLevels } from '../../platform/disk-space.ts';
 import type { FormatRange } from '../../raft/format-level.ts';
 import type { AppendReply, Message } from '../../raft/message.ts';
 import { emptyLog, type Entry, type LogBase, modes, type NodeId, type LocalPosition } from '../../raft/types.ts';
+import { policyVersions, retentionFlags, safetyPolicy } from '../../store/log/policy-record.ts';
 import {
   bootId,
   oneOf,
@@ -36,13 +37,17 @@ import {
   boolean,
   string,
 } from '../../store/shape.ts';
-import { policyVersions, retentionFlags, safetyPolicy } from '../../store/log/policy-record.ts';
+import type { Delivery } from './delivery.ts';
 
 /** The version of the handshake. Later messages are versioned by the format level, so this number does not change. */
 export const protocolVersion = 1;
 
-export const maxLongStringLength = 1024;
+const maxLongStringLength = 1024;
 export const longString = boundedString(maxLongStringLength);
+
+/** Shortens a text so that `longString` accepts it. The receiver of a longer one would close the connection. */
+export const truncateLongString = (text: string): string =>
+  text.length <= maxLongStringLength ? text : `${text.slice(0, maxLongStringLength - 1).toWellFormed()}…`;
 
 /** How a node identifies itself when a connection opens (rule B3 in docs/protocol.md). */
 export type Hello = Read<typeof hello>;
@@ -258,6 +263,10 @@ const transferProgress = shape({
   remainingMs: nullable(wholeNumber),
 });
 
+/** A connection that a node cannot keep to a peer, with its last error. `bulk` means that `control` works. */
+export type BrokenLink = Read<typeof brokenLink>;
+const brokenLink = shape({ to: nodeId, channel: oneOf(['control', 'bulk']), error: longString });
+
 /** A reading of a node's monotonic clock, which is meaningful only within one boot. */
 const timestamp = shape({ boot: bootId, monotonicMs: wholeNumber });
 
@@ -422,6 +431,14 @@ export const peerMessage = variants('kind', {
     faultyFiles: optional(list(string)),
     /** Present while the node copies its data from a donor. */
     stateTransfer: optional(transferProgress),
+    /** Why the node is not ready. */
+    waiting: optional(longString),
+    /** Absent if there are none, or if the sender's release does not report them. */
+    brokenLinks: optional(list(brokenLink)),
+    /** The leader that the node follows, which may be itself. */
+    leader: optional(nodeId),
+    /** The index of the node's committed configuration, if that does not list the receiver. */
+    unlistedAt: optional(logIndex),
     /** When the report was created. */
     timestamp: optional(timestamp),
     /**
@@ -488,6 +505,12 @@ export interface Transport {
    * cannot read it.
    */
   send(to: NodeId, channel: Channel, message: PeerMessage): boolean;
+  /** Tracks all that has been sent to the peer on the bulk channel so far. */
+  trackBulk(to: NodeId): Delivery;
+  /** Returns a counter that changes whenever payload bytes from the peer arrive on the bulk channel. */
+  getReceivedBulkBytes(from: NodeId): number;
+  /** The peers to which this node has failed to connect, or has lost a connection. */
+  readonly brokenLinks: readonly BrokenLink[];
   /** Sets the nodes to connect to, each with its candidate `host:port` addresses, most likely first. */
   setPeers(peers: ReadonlyMap<NodeId, readonly string[]>): void;
   /** Reopens all connections to announce a changed hello, for example after the cluster was bootstrapped. */

@@ -8,7 +8,6 @@
  */
 import type { SlotFile } from '../../platform/slot-file.ts';
 import { supportedFormatLevels, firstReleaseByFormatLevel } from '../../raft/format-level.ts';
-import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
 import { invariant } from '../../raft/invariant.ts';
 import { decodeJsonRecord, encodeJsonRecord, validateFields, toDataView } from '../record.ts';
 import {
@@ -27,6 +26,7 @@ import {
   string,
   wholeNumber,
 } from '../shape.ts';
+import { CorruptionError, UnsupportedFormatError } from '../storage-errors.ts';
 import { indexedConfiguration } from './configuration-record.ts';
 import { createWriteError } from './write-failure.ts';
 
@@ -148,6 +148,9 @@ export class HardStateFile {
   /** The newest state passed to `write`, which may not be durable yet. */
   get requestedState(): HardState | null {
     return this.#requestedState;
+  }
+  get isWriting(): boolean {
+    return this.#activeWrite !== null;
   }
   /** The total number of writes, including those of earlier runs. */
   get counter(): number {

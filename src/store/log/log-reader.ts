@@ -16,11 +16,8 @@ import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { DiskError } from '../../platform/disk-error.ts';
-import { Sleeper } from '../../platform/timers.ts';
-import { type BlockLog, NotInLogError } from './block-log.ts';
-import { CorruptEntryError } from '../storage-errors.ts';
 import { type Limiter, unlimited } from '../../platform/semaphore.ts';
-import { findHashError } from './entry.ts';
+import { Sleeper } from '../../platform/timers.ts';
 import {
   asIndex,
   emptyLog,
@@ -31,6 +28,9 @@ import {
   type NodeId,
   type Term,
 } from '../../raft/types.ts';
+import { CorruptEntryError } from '../storage-errors.ts';
+import { type BlockLog, NotInLogError } from './block-log.ts';
+import { findHashError } from './entry.ts';
 
 /** The Raft core's view of this log. */
 export interface RaftLogState {
@@ -321,10 +321,7 @@ export class LogReader {
       repair.lastPeer = peer;
       repair.requestCount += 1;
       if (repair.requestCount === 3 * nodes.length)
-        logger.error(
-          { index, hash },
-          'no peer has provided an intact copy of a corrupt log entry; will retry. Make sure that all nodes are running',
-        );
+        logger.error({ index, hash }, 'no peer has provided an intact copy of a corrupt log entry; will retry');
       return;
     }
   }

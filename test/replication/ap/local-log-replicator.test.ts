@@ -3,13 +3,14 @@
  * Tests a block that is unreadable or slow to read, and the reported age of the oldest unreplicated block.
  */
 import { expect, test, vi } from 'vitest';
-import { LocalLogReplicator } from '../../../src/replication/ap/local-log-replicator.ts';
-import type { LocalLog } from '../../../src/replication/ap/local-log.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { Sleeper } from '../../../src/platform/timers.ts';
 import { asIndex, emptyLog, type Entry, type LogIndex } from '../../../src/raft/types.ts';
+import { LocalLogReplicator } from '../../../src/replication/ap/local-log-replicator.ts';
+import type { LocalLog } from '../../../src/replication/ap/local-log.ts';
+import { completedDelivery } from '../../../src/replication/transport/delivery.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { setLocalBlockId } from '../../../src/store/blocks/block-format.ts';
 import { LogMetadataTracker } from '../../../src/store/log/log-metadata.ts';
@@ -27,7 +28,11 @@ const createReplicator = (
   new LocalLogReplicator({
     ...machine.platform,
     localLog: localLog as LocalLog,
-    replica: { sendLocalBlock: () => true },
+    replica: {
+      sendLocalBlock: () => completedDelivery,
+      status: { term: emptyLog.term },
+      logProgress: { applied: emptyLog.index, leaderLast: emptyLog.index },
+    },
     metadata,
     logger: silentLogger,
     fatal: (error) => {

@@ -139,9 +139,12 @@ test.each([
       (replaces: NodeId | null): Change =>
       (store) =>
         store.cluster.changeMembers({ kind: 'add', node: newcomer.id, replaces, expected: null });
-    const { leader, followers } = isolateLeader(cluster);
-    cluster.network.cut(leader.id, newcomer.id);
+    const leader = cluster.leader ?? newcomer;
     const outcome = submit(leader, add(isReplacement ? leader.id : null));
+    // The leader first checks that it has a quorum, so isolate it only once it has appended the change.
+    await cluster.runUntil(() => leader.runningStore.cluster.replicaStatus?.configuration.index !== 0);
+    const { followers } = isolateLeader(cluster);
+    cluster.network.cut(leader.id, newcomer.id);
     await cluster.runFor(1_500);
     await commit(cluster, add(null), followers[0]);
     cluster.network.heal();

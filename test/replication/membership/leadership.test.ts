@@ -114,8 +114,8 @@ describe('a requested transfer', () => {
     isolate(fixture, followers[0]);
     await cluster.runFor(2_000);
     for (const node of [leader, followers[1]]) {
-      expect(await transfer(fixture, node, followers[0].id)).toBe(
-        `conflict: ${followers[0].id} is not connected to the leader ${leader.id}: start ${followers[0].id} or check the network`,
+      expect(await transfer(fixture, node, followers[0].id)).toMatch(
+        new RegExp(`^conflict: .*${followers[0].id} is not connected to the leader`),
       );
     }
     await cluster.write(leader, [1]);

@@ -14,11 +14,12 @@ import {
   type IndexedConfiguration,
   type NodeId,
 } from '../../../src/raft/types.ts';
-import type { Replica } from '../../../src/replication/replica/replica.ts';
 import { LeaderRequestRouter } from '../../../src/replication/membership/leader-requests.ts';
 import { AddressBook } from '../../../src/replication/membership/member-addresses.ts';
 import { MembershipManager } from '../../../src/replication/membership/membership.ts';
 import { PeerRegistry } from '../../../src/replication/membership/peers.ts';
+import type { Replica } from '../../../src/replication/replica/replica.ts';
+import { failedDelivery } from '../../../src/replication/transport/delivery.ts';
 import { PeerLink } from '../../../src/replication/transport/peer-link.ts';
 import { noUnreplicatedSpans } from '../../../src/replication/transport/transport.ts';
 import { SimulatedMachine } from '../../store/simulated-machine.ts';
@@ -66,13 +67,18 @@ test('fails a change whose entry was superseded by another configuration', async
     configuration: createVoterConfiguration([asReplicaId('n4#a')]),
   };
   const fakeReplica: Pick<Replica, 'status' | 'configuration' | 'changeConfiguration'> = {
-    status: { role: 'leader', leader: asReplicaId('n4#a'), commit: asIndex(9) } as Replica['status'],
+    status: {
+      role: 'leader',
+      leader: asReplicaId('n4#a'),
+      commit: asIndex(9),
+      configuration: winningConfiguration,
+    } as Replica['status'],
     configuration: winningConfiguration,
     changeConfiguration: () => ({ outcome: 'appended', index: asIndex(8) }),
   };
   const self = asReplicaId('n4#a');
   const addresses = createAddresses([]);
-  const link = new PeerLink({ send: () => false });
+  const link = new PeerLink({ send: () => false, trackBulk: () => failedDelivery });
   const replica = fakeReplica as Replica;
   const membership = new MembershipManager({
     self,
@@ -90,6 +96,7 @@ test('fails a change whose entry was superseded by another configuration', async
       pauseLocalAcks: () => undefined,
     },
     link,
+    quorumGuard: { verify: async () => null },
     requestRouter: new LeaderRequestRouter({ self, clock, random, replica, link }),
   });
   const removal = { kind: 'remove', node: asNodeId('n4'), replaces: null, expected: null } as const;

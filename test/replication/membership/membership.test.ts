@@ -392,13 +392,11 @@ describe('rejects a change', () => {
     const fixture = await startCluster();
     const { cluster, leader, followers } = fixture;
     await fixture.startApplicant('n4');
-    for (const node of followers) cluster.network.cut(node.id, leader.id, 'control');
-    const [first, second] = [
-      fixture.changeMembers(leader, 'add', 'n4'),
-      fixture.changeMembers(leader, 'remove', followers[0].id),
-    ];
-    expect(await second).toContain('conflict: another membership change is in progress');
-    cluster.network.heal();
-    await first;
+    const { cluster: admin } = leader.runningStore;
+    const first = admin.changeMembers({ kind: 'add', node: asNodeId('n4'), replaces: null, expected: null });
+    await cluster.runUntil(() => admin.replicaStatus?.configuration.configuration.learners.length === 1);
+    const second = await fixture.changeMembers(leader, 'remove', followers[0].id);
+    expect(second).toContain('conflict: another membership change is in progress');
+    await cluster.scheduler.complete(first);
   });
 });

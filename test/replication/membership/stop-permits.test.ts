@@ -76,28 +76,17 @@ test('grants only one of two concurrent requests from followers', async () => {
   expect(responses.filter((response) => response === granted)).toHaveLength(1);
 });
 
-test('denies a permit while another node is behind or down', async () => {
-  const fixture = await startReadyCluster(500);
-  const { cluster, leader, followers } = fixture;
-  const [missing, other] = followers;
-  const reason = `no: ${missing.id} must be ready first, or the cluster would lose quorum`;
-  // The paused node still counts as connected and ready, so only its replication lag reveals the problem.
-  missing.pauseFor(limits.stopLagMs + 500);
-  await cluster.write(leader, [1]);
-  await cluster.runFor(limits.stopLagMs);
-  expect(leader.runningStore.cluster.status.members.find(({ id }) => id === missing.id)?.ready).toBe(true);
-  expect(await requestStopAndWait(fixture, other)).toBe(reason);
-  await cluster.waitUntilCaughtUp();
-  await cluster.scheduler.complete(missing.stop());
-  expect(await requestStopAndWait(fixture, other)).toBe(reason);
-});
-
 test('denies a permit without a leader, unless an operator allows all nodes to stop', async () => {
   const fixture = await startReadyCluster(500);
   const { cluster, leader, followers } = fixture;
   await cluster.scheduler.complete(Promise.all([leader.stop(), followers[0].stop()]));
   await cluster.runFor(2_000);
-  expect(await requestStopAndWait(fixture, followers[1])).toBe('no: the cluster has no leader');
+  expect(await requestStopAndWait(fixture, followers[1])).toBe(
+    `no: no leader: ${[leader, followers[0]]
+      .map(({ id }) => `${followers[1].id} is not connected to ${id}`)
+      .toSorted()
+      .join('; ')}`,
+  );
   expect(followers[1].runningStore.cluster.allowAllToStop()).toEqual([followers[1].id]);
   expect(await requestStopAndWait(fixture, followers[1])).toBe('yes: an operator has allowed all nodes to stop');
 });

@@ -1,11 +1,14 @@
 /** An append carries either all of its entries in order, or is not sent (bug e14 in test/raft/known-bugs.ts). */
 import { expect, test } from 'vitest';
+import { QuorateError } from '../../../src/common/errors.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
-import { AppendSender } from '../../../src/replication/replica/append-sender.ts';
 import type { AppendRange } from '../../../src/raft/message.ts';
 import { Progress } from '../../../src/raft/progress.ts';
 import type { Raft } from '../../../src/raft/raft.ts';
 import { asBootId, asIndex, asReplicaId, asTerm, type Entry, type ReplicaId } from '../../../src/raft/types.ts';
+import { AppendSender } from '../../../src/replication/replica/append-sender.ts';
+import { completedDelivery, type Delivery } from '../../../src/replication/transport/delivery.ts';
+import { PeerLink } from '../../../src/replication/transport/peer-link.ts';
 import { CorruptEntryError } from '../../../src/store/storage-errors.ts';
 import { makeChain } from '../../store/entry-fixtures.ts';
 
@@ -15,6 +18,8 @@ const peer = asReplicaId('n2#b');
 /** A sender whose log reads are completed by the test. */
 class Fixture {
   isLinkFull = false;
+  delivery = completedDelivery;
+  repairError: QuorateError | null = null;
   readonly sent: string[] = [];
   readonly failed: string[] = [];
   readonly channels: (string | undefined)[] = [];
@@ -34,19 +39,21 @@ class Fixture {
         new Promise((resolve, reject) => {
           this.reads.push((result) => (result instanceof Error ? reject(result) : resolve([...result])));
         }),
-      getRepairError: () => null,
+      getRepairError: () => this.repairError,
     },
     logger: silentLogger,
     core: this.core,
-    link: {
-      send: (_, message, channel) => {
+    appendWatcher: { onSent: () => undefined },
+    link: new PeerLink({
+      trackBulk: () => this.delivery,
+      send: (_, channel, message) => {
         if (this.isLinkFull) return false;
         this.channels.push(channel);
         if (message.kind !== 'raft' || message.message.type !== 'append') throw new Error('not an append');
         const { previousIndex, entries: sent } = message.message;
         return this.sent.push(`after ${previousIndex}: ${sent.map(({ index }) => index).join(' ')}`) > 0;
       },
-    },
+    }),
   });
 
   send(previous: number, last: number): void {
@@ -143,4 +150,26 @@ test('an empty append cannot overtake the appends in flight', () => {
   fixture.progress.onAppendSent(asIndex(2), 100);
   fixture.send(2, 2);
   expect(fixture.channels).toEqual(['control', 'bulk']);
+});
+
+test('an empty append follows the messages in transit, and is not repeated while it is in transit itself', () => {
+  const fixture = new Fixture();
+  const delivery = { state: 'in-transit' as Delivery['state'], unconfirmedBytes: 1 };
+  fixture.delivery = delivery;
+  for (let repeat = 0; repeat < 3; repeat += 1) fixture.send(2, 2);
+  expect(fixture.channels).toEqual(['bulk']);
+  delivery.state = 'delivered';
+  fixture.send(2, 2);
+  expect(fixture.channels).toEqual(['bulk', 'control']);
+});
+
+test('resumes at an entry that was being repaired, without sending earlier entries again', async () => {
+  const fixture = new Fixture();
+  fixture.repairError = new QuorateError('unavailable', 'being repaired');
+  fixture.send(0, 4);
+  await fixture.completeRead(entries.slice(0, 2));
+  await fixture.completeRead(new CorruptEntryError(asIndex(3), 'checksum mismatch'));
+  fixture.send(4, 4);
+  await fixture.completeRead(entries.slice(2, 4));
+  expect(fixture).toMatchObject({ sent: ['after 0: 1 2', 'after 2: 3 4', 'after 4: '], failed: [] });
 });

@@ -9,12 +9,13 @@ import { realCodec } from '../../../src/platform/real/codec.ts';
 import type { Proposal, ProposeResult } from '../../../src/raft/options.ts';
 import { asIndex, asReplicaId, asTerm, emptyLog, type Term } from '../../../src/raft/types.ts';
 import { type ReceivedBlock, Inbox } from '../../../src/replication/replica/inbox.ts';
+import { failedDelivery } from '../../../src/replication/transport/delivery.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { readBlockId, setLocalBlockId, readLocalBlockId } from '../../../src/store/blocks/block-format.ts';
-import { encodeTestExport } from '../../store/export-fixtures.ts';
 import { SimClock } from '../../sim/platform/clock.ts';
 import { SimProcess } from '../../sim/platform/process.ts';
 import { SimScheduler } from '../../sim/platform/scheduler.ts';
+import { encodeTestExport } from '../../store/export-fixtures.ts';
 
 const self = asReplicaId('n1#a');
 const sender = asReplicaId('n2#b');
@@ -44,7 +45,7 @@ beforeEach(() => {
   const clock = new SimClock(new SimProcess(new SimScheduler()));
   // `early` holds the newest replicated local block of each node.
   const metadata = { current: { modeEpoch: 0, early: {} } };
-  const link = { send: () => false };
+  const link = { send: () => false, trackBulk: () => failedDelivery };
   const driver = { isWriting: () => false, onBatchReady: () => undefined };
   inbox = new Inbox({ self, core, link, clock, codec: realCodec, metadata, ...driver });
 });

@@ -68,9 +68,7 @@ test('fails the wait at the deadline if no leader is elected', async () => {
   await advance(limits.transferDeadlineMs - 1);
   expect(outcomes).toEqual([]);
   await advance(2);
-  expect(outcomes).toEqual([
-    'unavailable: no new leader was elected within 3000 ms: check `quorate cluster status` for missing nodes',
-  ]);
+  expect(outcomes).toEqual(['unavailable: no new leader was elected within 3000 ms: see `quorate cluster status`']);
 });
 
 test('a failure affects only its own waiter, and closing fails the rest', async () => {

@@ -1,7 +1,9 @@
 /** Each proposed block resolves exactly once (rules C1, C2 in docs/protocol.md; bug l12 in test/raft/known-bugs.ts). */
 import { beforeEach, expect, test } from 'vitest';
-import { asTerm, type Term } from '../../../src/raft/types.ts';
+import { limits } from '../../../src/common/limits.ts';
+import { asIndex, asTerm, type LogIndex, type Term } from '../../../src/raft/types.ts';
 import { ProposalTracker, type ProposalOutcome } from '../../../src/replication/replica/proposals.ts';
+import type { DeliveryState } from '../../../src/replication/transport/delivery.ts';
 import { SimClock } from '../../sim/platform/clock.ts';
 import { SimProcess } from '../../sim/platform/process.ts';
 import { SimScheduler } from '../../sim/platform/scheduler.ts';
@@ -12,15 +14,25 @@ const payload = new Uint8Array([1]);
 let scheduler: SimScheduler;
 let proposals: ProposalTracker;
 let sent: Term[];
+let delivery: { state: DeliveryState; unconfirmedBytes: number };
+let logProgress: { applied: LogIndex; leaderLast: LogIndex };
 let outcomes: [id: string, outcome: ProposalOutcome][];
 
 beforeEach(() => {
   scheduler = new SimScheduler();
   sent = [];
+  delivery = { state: 'delivered', unconfirmedBytes: 0 };
+  logProgress = { applied: asIndex(1), leaderLast: asIndex(1) };
   outcomes = [];
   proposals = new ProposalTracker({
     clock: new SimClock(new SimProcess(scheduler)),
-    inbox: { send: (term) => sent.push(term) > 0 },
+    inbox: {
+      send: (term) => {
+        sent.push(term);
+        return delivery;
+      },
+    },
+    getLogProgress: () => logProgress,
   });
 });
 
@@ -67,16 +79,67 @@ test('does not resend a block that is applied before the first entry of the new 
   expect(outcomes).toEqual([['a', 'committed']]);
 });
 
-test('retransmits to the same leader while the block is not applied', async () => {
+async function tickFor(durationMs: number): Promise<void> {
+  for (let elapsedMs = 0; elapsedMs < durationMs; elapsedMs += limits.tickMs) {
+    await advance(limits.tickMs);
+    proposals.tick();
+  }
+}
+
+test('retransmits a block that the leader has dropped, with exponential backoff', async () => {
   proposals.onLeaderChange(t1);
   submit('a');
-  await advance(300);
-  proposals.tick();
+  const counts = [];
+  for (const factor of [1, 2, 4]) {
+    await tickFor(factor * limits.forwardRetryMs - limits.tickMs);
+    counts.push(sent.length);
+    await tickFor(limits.tickMs);
+    counts.push(sent.length);
+  }
+  expect(counts).toEqual([1, 2, 2, 3, 3, 4]);
+});
+
+test('does not retransmit a block in transit, but does so at once if its connection closes', async () => {
+  delivery.state = 'in-transit';
+  proposals.onLeaderChange(t1);
+  submit('a');
+  await tickFor(3_000);
   expect(sent).toEqual([t1]);
-  await advance(200);
-  proposals.tick();
-  proposals.tick();
+  delivery.state = 'lost';
+  await tickFor(limits.tickMs);
   expect(sent).toEqual([t1, t1]);
+});
+
+test('does not retransmit a block that may be among the entries that have yet to arrive', async () => {
+  logProgress.leaderLast = asIndex(5);
+  proposals.onLeaderChange(t1);
+  submit('a');
+  await tickFor(3_000);
+  expect(sent).toEqual([t1]);
+  // Entries that the leader appended later cannot be the block.
+  logProgress = { applied: asIndex(5), leaderLast: asIndex(9) };
+  await tickFor(limits.tickMs);
+  expect(sent).toEqual([t1, t1]);
+});
+
+test.each<[string, () => void]>([
+  ['is applied', () => proposals.onApplied(t1, ['a'])],
+  ['is lost with its connection', () => (delivery.state = 'lost')],
+  ['is dropped by the leader', () => (delivery.state = 'delivered')],
+  ['is for a former leader', () => proposals.onLeaderChange(t2)],
+  ['may be below an installed base', () => proposals.onBaseInstalled(t1)],
+])('holds new blocks back until an overdue one %s', async (_, release) => {
+  delivery.state = 'in-transit';
+  proposals.onLeaderChange(t1);
+  submit('a');
+  await tickFor(limits.writeDeadlineMs);
+  submit('b');
+  await tickFor(1_000);
+  expect({ outcomes, sent }).toEqual({ outcomes: [['a', 'unknown']], sent: [t1] });
+  release();
+  delivery = { state: 'in-transit', unconfirmedBytes: 1 };
+  await tickFor(limits.forwardRetryMs);
+  expect(sent).toHaveLength(2);
 });
 
 test('resolves as unknown at the deadline, even if the block is applied later', async () => {

@@ -1,10 +1,12 @@
 /** The idle timeout on a pipe that, like a real socket, reports no progress until a whole write has completed. */
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import type { Pipe } from '../../../src/platform/pipe.ts';
 import { Connection } from '../../../src/replication/transport/connection.ts';
+import { StreamDelivery } from '../../../src/replication/transport/delivery.ts';
 import { packFields } from '../../../src/replication/transport/frame-header.ts';
 import { encodeFrame } from '../../../src/replication/transport/frame.ts';
+import { encodeSignal } from '../../../src/replication/transport/handshake.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 const ignore = (): void => undefined;
@@ -21,7 +23,7 @@ test.each([
   for (const [name, pipe] of Object.entries({ dialer, listener })) {
     const events = { onSignal: ignore, onMessage: ignore, onClosed: () => void closed.push(name) };
     const connection = new Connection(pipe, clock, events);
-    connection.admit({ idleTimeoutMs: limits.bulkSilenceMs, shouldSendPings: pipe === dialer });
+    connection.admit({ channel: 'bulk', role: pipe === dialer ? 'dialer' : 'listener' });
   }
   const frame = Buffer.concat(encodeFrame(packFields({ kind: 'forward' }), [new Uint8Array(3_000)]));
   for (let interval = 0; interval < 30; interval++) {
@@ -29,4 +31,47 @@ test.each([
     clock.advance(limits.pingMs);
   }
   expect(closed.toSorted()).toEqual(expectedClosed);
+});
+
+describe('the delivery of a message', () => {
+  const frame = encodeFrame(packFields({ kind: 'forward' }), [new Uint8Array(3_000)]);
+
+  function dial() {
+    const clock = new ManualClock();
+    const written: Uint8Array[] = [];
+    const write = (chunks: readonly Uint8Array[]): void => void written.push(...chunks);
+    const pipe = { onData: (__: Uint8Array) => {}, onClose: ignore, close: ignore, write, queuedBytes: 0 };
+    const events = { onSignal: ignore, onMessage: ignore, onClosed: ignore };
+    const connection = new Connection(pipe, clock, events);
+    connection.admit({ channel: 'bulk', role: 'dialer' });
+    connection.send(frame);
+    return { clock, pipe, events, connection, bytes: Buffer.concat(written), delivery: new StreamDelivery(connection) };
+  }
+
+  test('follows the receipts of the peer, although the send queue is empty', () => {
+    const { clock, pipe, events, bytes, delivery } = dial();
+    const listener: Pipe = { ...pipe, write: (chunks) => pipe.onData(Buffer.concat(chunks)) };
+    new Connection(listener, clock, events).admit({ channel: 'bulk', role: 'listener' });
+    listener.onData(bytes.subarray(0, -1));
+    clock.advance(limits.bulkReceiptMs);
+    expect(delivery).toMatchObject({ state: 'in-transit', unconfirmedBytes: 1 });
+    listener.onData(bytes.subarray(-1));
+    clock.advance(limits.bulkReceiptMs);
+    expect(delivery).toMatchObject({ state: 'delivered', unconfirmedBytes: 0 });
+  });
+
+  test('follows the send queue if the peer sends no receipts, but is never confirmed', () => {
+    const { pipe, bytes, delivery } = dial();
+    pipe.queuedBytes = 1;
+    pipe.onData(Buffer.concat(encodeSignal({ signal: 'pong' })));
+    expect(delivery.state).toBe('in-transit');
+    pipe.queuedBytes = 0;
+    expect(delivery).toMatchObject({ state: 'delivered', unconfirmedBytes: bytes.length });
+  });
+
+  test('is lost if the connection closes first', () => {
+    const { connection, delivery } = dial();
+    connection.close('test');
+    expect(delivery.state).toBe('lost');
+  });
 });

@@ -1,27 +1,27 @@
 /** Peer authentication with `--peer-tls`: which connections are accepted, and what each side logs. */
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { connect, type Socket } from 'node:net';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
-import { afterAll, afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { afterAll, afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import type { CertificateWithKey } from '../../../src/cli/commands/auth/certificate-authority.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
+import { formatAddress } from '../../../src/platform/pipe.ts';
 import { CertificateFiles } from '../../../src/platform/real/certificate-files.ts';
 import { realClock } from '../../../src/platform/real/clock.ts';
 import { PeerTls, type PeerTlsOptions } from '../../../src/platform/real/peer-tls.ts';
 import { RealPipeNetwork } from '../../../src/platform/real/pipe.ts';
 import { realRandom } from '../../../src/platform/real/random.ts';
-import { formatAddress } from '../../../src/platform/pipe.ts';
 import { asNodeId, type NodeId } from '../../../src/raft/types.ts';
 import { TcpTransport } from '../../../src/replication/transport/tcp.ts';
 import { expiredValidity, TestAuthority, writeCertificates } from '../../support/certificates.ts';
 import { hangTimeoutMs } from '../../support/timeouts.ts';
 import { makeBootstrapMessage, TestPeer, testTransportContract, waitUntil } from './contract.ts';
-import { makeHello, n1, n2, n3 } from './samples.ts';
 import { extendTransportTimeouts } from './extend-timeouts.ts';
+import { makeHello, n1, n2, n3 } from './samples.ts';
 import { createRealSubject } from './tcp-subjects.ts';
 
 const authority = await TestAuthority.create();
@@ -96,10 +96,11 @@ const waitForLog = (node: TlsNode, text: string): Promise<unknown> =>
   vi.waitFor(() => expect(node.log.join('\n')).toContain(text), { timeout: hangTimeoutMs });
 
 const handshakeTimeoutTest = 'a connection that never finishes the TLS handshake is closed';
+const lateCloseTest = 'a handshake that the peer abandons late is reported as a timeout, not as a TLS mismatch';
 const networks = new Map<NodeId, RealPipeNetwork>();
 for (const id of [n1, n2, n3]) networks.set(id, await createNetwork(id, await authority.issueNodeCertificate(id)));
 beforeEach(({ task }) => {
-  if (task.name !== handshakeTimeoutTest) extendTransportTimeouts();
+  if (task.name !== handshakeTimeoutTest && task.name !== lateCloseTest) extendTransportTimeouts();
 });
 
 testTransportContract('TLS on the loopback', () => createRealSubject(networks));
@@ -184,6 +185,21 @@ test(handshakeTimeoutTest, async () => {
   const socket = connect(node.address.port, '127.0.0.1').resume();
   socket.write(Buffer.from([0x16, 3, 1, 2, 0, 1]));
   await once(socket, 'close');
+});
+
+test(lateCloseTest, async () => {
+  // This is how a listener behaves whose large packets are lost.
+  const server = createServer((socket) => {
+    socket.on('error', () => undefined).resume();
+    setTimeout(() => socket.destroy(), 0.75 * limits.connectTimeoutMs);
+  });
+  onTestFinished(() => void server.close());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const node = await start('n1', await authority.issueNodeCertificate('n1'));
+  node.transport.setPeers(new Map([[n2, [`127.0.0.1:${(server.address() as AddressInfo).port}`]]]));
+  await waitForLog(node, 'TLS handshake timed out');
+  expect(node.log.join('\n')).toContain('MTU');
+  expect(node.log.join('\n')).not.toContain('--peer-tls');
 });
 
 test('a plaintext node and one that requires TLS both log how to fix the mismatch', async () => {

@@ -1,7 +1,6 @@
-/** Network faults: partitions, one-way and per-channel cuts, loss, delay and corruption. */
+/** Network faults: partitions, one-way and per-channel cuts, loss, delay, low bandwidth and corruption. */
 import type { NodeId } from '../../../src/raft/types.ts';
-import type { CutKind } from '../links.ts';
-import type { SimLinks } from '../links.ts';
+import type { CutKind, SimLinks } from '../links.ts';
 import type { SimNode } from '../sim-node.ts';
 import { pickNode, findLeader, type FaultContext } from './context.ts';
 
@@ -57,6 +56,7 @@ export function degradeNetwork(ctx: FaultContext): void {
     lossPpm: ctx.random.below(300_000),
     duplicatePpm: ctx.random.below(200_000),
     maxDelayMs: ctx.random.between(2, 120),
+    bytesPerMs: ctx.random.fork('bandwidth').pick([Infinity, 10, 30, 100]),
   });
   ctx.schedule(ctx.random.between(500, 4_000), () => ctx.links.setFaults({}));
 }

@@ -1,7 +1,7 @@
 /**
  * A simulated network of byte streams. Like TCP, it delivers in order or not at all: a cut link holds bytes back until
  * it heals, a process crash closes the process's pipes, and a power loss leaves the peer waiting. Write boundaries are
- * not preserved.
+ * not preserved. On a link with limited bandwidth, writes wait in a send queue, and the pipes take turns by segment.
  */
 import type { Address, Pipe, PipeListener, PipeNetwork } from '../../../src/platform/pipe.ts';
 import type { CrashKind } from './disk-io.ts';
@@ -9,9 +9,29 @@ import type { SimProcess } from './process.ts';
 import type { SimRandom } from './random.ts';
 import type { SimScheduler } from './scheduler.ts';
 
+/** A transmission medium. Links that share one, like all links from a host with a slow uplink, share its bandwidth. */
+export class Wire {
+  readonly bytesPerMs: number;
+  /** The bytes that have been transmitted. They are counted only if the bandwidth is limited. */
+  sentBytes = 0;
+  #busyUntilMs = 0;
+
+  constructor(bytesPerMs: number) {
+    this.bytesPerMs = bytesPerMs;
+  }
+
+  /** Returns the time at which the bytes will have been transmitted. */
+  transmit(bytes: number, nowMs: number): number {
+    this.sentBytes += bytes;
+    this.#busyUntilMs = Math.max(nowMs, this.#busyUntilMs) + bytes / this.bytesPerMs;
+    return this.#busyUntilMs;
+  }
+}
+
 /** One direction between two hosts. The simulator modifies it directly; `SimPipeNetwork.heal` releases held bytes. */
 export interface Link {
   delayMs: readonly [number, number];
+  wire: Wire;
   cut: boolean;
   /**
    * A write above this size is never delivered until the link heals, and blocks all later writes on its pipe. Entries
@@ -24,6 +44,7 @@ export interface Link {
 
 /** Bytes that the socket buffers of both sides absorb before the sender sees backpressure. */
 const windowBytes = 64 * 1024;
+const segmentBytes = 4_096;
 const connectRetryMs = 100;
 const firstFreePort = 20_000;
 
@@ -58,7 +79,7 @@ export class SimPipeNetwork {
   link(from: string, to: string): Link {
     let link = this.#links.get(`${from}>${to}`);
     if (link === undefined) {
-      link = { delayMs: [0.1, 1], cut: false, stuckAboveBytes: Infinity, garblePpm: 0 };
+      link = { delayMs: [0.1, 1], wire: new Wire(Infinity), cut: false, stuckAboveBytes: Infinity, garblePpm: 0 };
       this.#links.set(`${from}>${to}`, link);
     }
     return link;
@@ -71,6 +92,11 @@ export class SimPipeNetwork {
       link.stuckAboveBytes = Infinity;
     }
     for (const end of this.#ends) end.resumeSending();
+  }
+
+  /** Silently blocks all existing pipes for good, as a firewall does that has lost its state. New pipes work. */
+  forgetConnections(): void {
+    for (const end of this.#ends) end.isForgotten = true;
   }
 
   /** After a process crash, the OS closes the process's pipes. After a power loss, they stay open at the peer. */
@@ -157,12 +183,16 @@ class PipeEnd implements Pipe {
   readonly process: SimProcess;
   /** The earliest time of the next delivery. */
   notBeforeMs = 0;
+  isForgotten = false;
   readonly #network: SimPipeNetwork;
   readonly #from: string;
   readonly #to: string;
   readonly #link: Link;
   #peer: PipeEnd | null = null;
-  /** Undelivered writes, oldest first. Null marks the close. */
+  /** Writes that are waiting for the wire, oldest first. The first is being transmitted. */
+  readonly #sendQueue: Uint8Array[] = [];
+  #sendQueueBytes = 0;
+  /** Undelivered writes that have left the send queue, oldest first. Null marks the close. */
   #queue: (Uint8Array | null)[] = [];
   #queueBytes = 0;
   /** Number of scheduled deliveries. Each delivers whatever is then at the head of the queue. */
@@ -183,14 +213,33 @@ class PipeEnd implements Pipe {
   }
 
   get queuedBytes(): number {
-    return Math.max(0, this.#queueBytes - windowBytes);
+    return Math.max(0, this.#sendQueueBytes + this.#queueBytes - windowBytes);
   }
 
   write(pieces: readonly Uint8Array[]): void {
     if (this.#state !== 'open' || !this.process.alive) return;
     const bytes = new Uint8Array(Buffer.concat(pieces));
     if (this.#network.random.below(1_000_000) < this.#link.garblePpm) this.#network.random.flipBit(bytes);
-    if (bytes.length > 0) this.#send(bytes);
+    if (bytes.length === 0) return;
+    if (this.#link.wire.bytesPerMs === Infinity && this.#sendQueue.length === 0) return this.#send(bytes);
+    this.#sendQueueBytes += bytes.length;
+    if (this.#sendQueue.push(bytes) === 1) this.#transmitSegment();
+  }
+
+  #transmitSegment(): void {
+    const { scheduler } = this.#network;
+    const [head] = this.#sendQueue;
+    if (head === undefined) return;
+    const segment = head.subarray(0, segmentBytes);
+    scheduler.at(this.#link.wire.transmit(segment.length, scheduler.nowMs), () => {
+      // A close or a power loss discards the send queue.
+      if (this.#state !== 'open' || !this.process.alive) return;
+      if (segment.length === head.length) this.#sendQueue.shift();
+      else this.#sendQueue[0] = head.subarray(segment.length);
+      this.#sendQueueBytes -= segment.length;
+      this.#send(segment);
+      this.#transmitSegment();
+    });
   }
 
   close(): void {
@@ -240,6 +289,7 @@ class PipeEnd implements Pipe {
   #deliverNext(): void {
     const peer = this.#peer;
     const head = this.#queue[0];
+    if (this.isForgotten) return;
     if (peer === null || head === undefined || this.#link.cut || (head?.length ?? 0) > this.#link.stuckAboveBytes)
       return;
     if (!peer.process.alive) {

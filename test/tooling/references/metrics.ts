@@ -16,7 +16,8 @@ const sections: readonly { readonly title: string; readonly pattern: RegExp; rea
   { title: 'Ingestion', pattern: /^(otlp|admitted|exports|blocks)_/ },
   {
     title: 'Replication',
-    pattern: /^(ready|term|is_leader|commit|applied|member|last_hand_over|uncopied|recovering|clock)/,
+    pattern:
+      /^(ready|stalled|broken_links|term|is_leader|commit|applied|member|last_hand_over|uncopied|recovering|clock)/,
   },
   { title: 'Disk and log', pattern: /^(disk|log|scrub|purge|background_job|retention)_/ },
   { title: 'Packs', pattern: /^(pack|scan_index|scanned_spans|run_index)/ },

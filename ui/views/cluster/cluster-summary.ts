@@ -1,4 +1,5 @@
 /** The headline of the cluster view, and the status text of each member. */
+import { describeBrokenLink } from '../../../src/common/broken-link.ts';
 import { describeDroppedRecords } from '../../../src/common/log-policy.ts';
 import type { ClusterInfo, ClusterMember } from '../../cluster-status.ts';
 import { capitalize, formatBytes, pluralize } from '../../format.ts';
@@ -156,6 +157,10 @@ export function getClusterNotes(cluster: ClusterInfo): string[] {
           ? `${id} is low on disk space, and rejects exports.`
           : `${id} is out of disk space, and stores no new spans.`,
       ),
+    ...(cluster.brokenLinks ?? []).map((link) => `${describeBrokenLink(link)}.`),
+    ...(isBriefElection ? [] : members).flatMap(({ id, waiting = null }) =>
+      id === cluster.id || waiting === null ? [] : [`${id} is not ready: ${waiting}.`],
+    ),
     ...(droppedRecords === null ? [] : [droppedRecords]),
     ...(clockAlarm === null ? [] : [clockAlarm]),
     ...(cluster.policy?.conflicts ?? []).map(({ message }) => `${message}.`),

@@ -1,13 +1,13 @@
 /** The responses about the members, the leader and the health of a cluster, and about the server itself. */
 import { z } from 'zod';
-import { backupStatus } from './backups.ts';
+import { conflictSettings, leaderSettings, policySettings, retentionSettings } from '../../../common/safety-policy.ts';
 import { spaceLevels } from '../../../platform/disk-space.ts';
 import { modes } from '../../../raft/types.ts';
 import { transferReasons } from '../../../replication/transport/transport.ts';
 import type { StatusOptions } from '../../api-options.ts';
 import { optionalArchiveStatus } from './archive.ts';
+import { backupStatus } from './backups.ts';
 import { boolean, integer, number, numbers, object, schemaFor, string, strings } from './object.ts';
-import { conflictSettings, leaderSettings, policySettings, retentionSettings } from '../../../common/safety-policy.ts';
 
 type Cluster = StatusOptions['cluster'];
 
@@ -42,6 +42,7 @@ export const member = schemaFor<Cluster['status']['members'][number]>()(
     lagMs: [number.nullable(), 'How long ago it had every committed entry, as the leader sees it, in milliseconds.'],
     appliedIndex: [integer.nullable(), 'The last entry that it has applied.'],
     ready: [boolean.nullable(), 'Whether it can serve requests.'],
+    waiting: [string.nullable(), 'Why it is not ready, according to its last report.'],
     recovering: [boolean.nullable(), 'Whether it is fetching entries that it has lost.'],
     stateTransfer: [
       object({
@@ -209,6 +210,19 @@ export const clusterStatus = modeStatus.extend(
       'The timing of a recent write.',
     ],
     members: [z.array(member), 'The members. A null field of a member is unknown or does not apply.'],
+    brokenLinks: [
+      z
+        .array(
+          object({
+            from: [string, 'The node that reports the failure.'],
+            to: [string, 'The node that it cannot connect to.'],
+            channel: [z.enum(['control', 'bulk']), '`bulk` if only the connection that carries spans is broken.'],
+            error: [string, 'The last error.'],
+          }),
+        )
+        .optional(),
+      'The broken connections between members, as far as their reports reach this node. Releases before 1.2.0 omit it.',
+    ],
     applicants: [
       z.array(object({ id: [string, 'The node ID.'], peer: [string, 'Its address for other nodes.'] })),
       'Nodes that are waiting to be added.',

@@ -1,17 +1,20 @@
 /** `quorate cluster add`, `replace` and `remove`: change the membership of a running cluster. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { ApiResponse } from '../../../api/v1/client-types.ts';
 import { pluralize } from '../../../common/format.ts';
+import { limits } from '../../../common/limits.ts';
 import { connectionSettings } from '../../../config/client-flags.ts';
 import { createBooleanSetting } from '../../../config/flag-values.ts';
 import { defineSettings } from '../../../config/settings.ts';
-import { fetchClusterStatus } from '../../client/cluster-api.ts';
 import { defineClientCommand } from '../../client/client-command.ts';
-import { fetchJson, type FetchOptions } from '../../client/fetch-json.ts';
+import { fetchClusterStatus } from '../../client/cluster-api.ts';
+import { ApiRequestError, fetchJson, type FetchOptions } from '../../client/fetch-json.ts';
 import { formatUnreplicated } from './unreplicated.ts';
-import type { ApiResponse } from '../../../api/v1/client-types.ts';
 
 type MembershipResponse = ApiResponse<'addMember'>;
 
 const membersPath = '/api/v1/cluster/members';
+const joinPollIntervalMs = 250;
 
 /** Settings of `quorate cluster remove` and `replace`. */
 const removeMemberSettings = defineSettings({
@@ -31,7 +34,7 @@ export const clusterAdd = defineClientCommand({
     '$0 start --id n4 --data ./data/n4 --join 10.0.0.1:4319 --peer 10.0.0.4:4319': '',
     '$0 cluster add n4': '',
   },
-  run: ({ url }, { id }) => changeMembership(url, membersPath, { body: { id } }, `${String(id)} was added`),
+  run: ({ url }, { id }) => addMember(url, { id: String(id) }, `${String(id)} was added`),
 });
 
 export const clusterReplace = defineClientCommand({
@@ -41,9 +44,9 @@ export const clusterReplace = defineClientCommand({
   settings: removeMemberSettings,
   run: async ({ url, force }, { id, by: replacementId }) => {
     if (force) await warnOfUnreplicatedSpans(url, String(id));
-    const body = { id: replacementId, replaces: id, ...(force && { force }) };
+    const body = { id: String(replacementId), replaces: id, ...(force && { force }) };
     const message = `${String(replacementId)} was added and will replace ${String(id)}`;
-    await changeMembership(url, membersPath, { body }, message);
+    await addMember(url, body, message);
   },
 });
 
@@ -59,6 +62,32 @@ export const clusterRemove = defineClientCommand({
     await changeMembership(url, path, { method: 'DELETE' }, `${id} was removed`);
   },
 });
+
+/** If the node is still starting, waits for it and asks again. */
+async function addMember(url: string, body: { readonly id: string }, successMessage: string): Promise<void> {
+  try {
+    await changeMembership(url, membersPath, { body }, successMessage);
+  } catch (error) {
+    const isConflict = error instanceof ApiRequestError && error.details.code === 'conflict';
+    if (!isConflict || !(await waitForApplicant(url, body.id))) throw error;
+    await changeMembership(url, membersPath, { body }, successMessage);
+  }
+}
+
+/** Resolves with false if the node is already a member, or does not connect in time. */
+async function waitForApplicant(url: string, nodeId: string): Promise<boolean> {
+  const deadlineMs = performance.now() + limits.joinWaitMs;
+  for (let attempt = 0; performance.now() < deadlineMs; attempt += 1) {
+    // The rejection of the change is the error to report.
+    const status = await fetchClusterStatus(url).catch(() => null);
+    if (status === null || status.members.some(({ id, voter, learner }) => id === nodeId && (voter || learner)))
+      return false;
+    if (status.applicants.some(({ id }) => id === nodeId)) return true;
+    if (attempt === 0) process.stderr.write(`waiting up to ${limits.joinWaitMs / 1_000}s for ${nodeId} to connect\n`);
+    await sleep(joinPollIntervalMs);
+  }
+  return false;
+}
 
 async function changeMembership(
   url: string,

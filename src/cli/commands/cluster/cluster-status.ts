@@ -1,29 +1,30 @@
 /** `quorate cluster status`: shows the nodes, the leader, and each node's replication progress and health. */
+import { formatBackupName, listBackupRemarks } from '../../../common/backup-status.ts';
+import { describeBrokenLink } from '../../../common/broken-link.ts';
 import { formatIsoTime, formatTransferProgress } from '../../../common/format.ts';
 import type { RetentionLimits } from '../../../common/limits.ts';
+import { describeDroppedRecords } from '../../../common/log-policy.ts';
+import { formatConfirmation } from '../../../common/safety-policy.ts';
 import { connectionSettings } from '../../../config/client-flags.ts';
 import { formatDurationFlag, formatStorageSize } from '../../../config/flag-values.ts';
 import type { RetentionStatus } from '../../../replication/maintenance/expiry.ts';
 import type { MemberStatus } from '../../../replication/membership/status.ts';
-import { formatArchiveStatus, describeArchiveSettingsMismatch, mergeArchiveStatus } from '../archive/archive-status.ts';
+import { isBacklogReported } from '../../../replication/transport/transport.ts';
+import { defineClientCommand } from '../../client/client-command.ts';
 import {
   fetchClusterResponse,
   fetchMemberStatus,
   type ClusterStatus,
   WrongNodeError,
 } from '../../client/cluster-api.ts';
-import { isBacklogReported } from '../../../replication/transport/transport.ts';
-import { formatDocsCommand } from '../../command.ts';
-import { defineClientCommand } from '../../client/client-command.ts';
-import { ApiRequestError, reportSkippedCells } from '../../client/fetch-json.ts';
 import { wasSessionWithheld } from '../../client/credentials.ts';
-import { formatBackupName, listBackupRemarks } from '../../../common/backup-status.ts';
-import { sanitizeForTerminal } from '../../output/terminal-text.ts';
+import { ApiRequestError, reportSkippedCells } from '../../client/fetch-json.ts';
+import { formatDocsCommand } from '../../command.ts';
 import { formatTable } from '../../output/table.ts';
+import { sanitizeForTerminal } from '../../output/terminal-text.ts';
+import { formatArchiveStatus, describeArchiveSettingsMismatch, mergeArchiveStatus } from '../archive/archive-status.ts';
 import { formatPacking } from './packing-status.ts';
 import { formatUnreplicated } from './unreplicated.ts';
-import { formatConfirmation } from '../../../common/safety-policy.ts';
-import { describeDroppedRecords } from '../../../common/log-policy.ts';
 
 const columnLegend = `Columns:
   APPLIED   last log entry visible to queries on the node
@@ -141,6 +142,19 @@ function renderUnreplicated({ mode, members, unsettled: undrainedIds = [] }: Clu
   return lines.length === 0 ? '' : `\n\n${lines.join('\n')}`;
 }
 
+/** Lists why other members are not ready, and the broken links. Each node knows some that the others cannot report. */
+function renderProblems(status: ClusterStatus, reports: ReadonlyMap<string, ClusterStatus>): string {
+  const reasons = status.members.flatMap(({ id, waiting }) => {
+    const reason = reports.has(id) ? reports.get(id)?.waiting : waiting;
+    return id === status.id || reason == null ? [] : [`${id} is not ready: ${reason}`];
+  });
+  const links = [...reports.values()].flatMap(({ brokenLinks = [] }) => brokenLinks);
+  const linksByEnds = new Map(links.map((link) => [`${link.from} ${link.to}`, link]));
+  const linkLines = [...linksByEnds.values()].map((link) => `broken link: ${describeBrokenLink(link)}`).toSorted();
+  const lines = [...reasons, ...linkLines].map((line) => sanitizeForTerminal(line));
+  return lines.length === 0 ? '' : `\n\n${lines.join('\n')}`;
+}
+
 function renderBackups({ backups = [] }: ClusterStatus): string {
   const lines = backups.map((backup) => {
     const { id, destination, first, last, endMs, atMs } = backup;
@@ -199,7 +213,7 @@ function renderStatus(status: ClusterStatus, reports: ReadonlyMap<string, Cluste
   const droppedRecords = describeDroppedRecords(status.members);
   const droppedSection = droppedRecords === null ? '' : `\n\n${droppedRecords}`;
   const details = `${unreplicated}${droppedSection}${formatVersions(status.members)}${renderPolicy(status)}${retention}${archiveSection}${renderBackups(status)}${transferSection}${joinRequestLines.join('')}`;
-  return `${headline}, ${reportedBy}${jointSuffix}\n\n${table}\n\n${health}${packingSection}${details}`;
+  return `${headline}, ${reportedBy}${jointSuffix}\n\n${table}${renderProblems(status, reports)}\n\n${health}${packingSection}${details}`;
 }
 
 const healthHeader = ['ID', 'HTTP', 'TERM', 'WRITE', 'WAIT', 'FREE', 'LOOP', 'EXPORTS', 'BLOCKS'];
