@@ -73,17 +73,20 @@ async function startExport(routing: Routing, content: 'small spans' | 'large spa
   const { response, url } = await received.promise;
   const deadlineMs = limits.writeDeadlineMs + limits.grpcDeadlineMarginMs;
   const countDeadlines = (): number => timers.mock.calls.filter(([delayMs]) => delayMs === deadlineMs).length;
+  const countRequests = (): number => members.reduce((sum, { requestCount }) => sum + requestCount, 0);
+  const isInterrupted = (): boolean => response.destroyed || countRequests() > 1;
   return {
     acknowledgement,
     response,
-    countRequests: () => members.reduce((sum, { requestCount }) => sum + requestCount, 0),
+    countRequests,
     /** Reports progress until every timeout would have expired. */
     reportProgress: async () => {
       const stepMs = limits.memberAnswerMs * 0.4;
       for (let elapsedMs = 0; elapsedMs <= deadlineMs; elapsedMs += stepMs) {
         const count = countDeadlines();
         response.writeProcessing();
-        await expect.poll(countDeadlines, { interval: 1 }).toBeGreaterThan(count);
+        await expect.poll(() => countDeadlines() > count || isInterrupted(), { interval: 1 }).toBe(true);
+        expect(isInterrupted()).toBe(false);
         await waitForProbes(url);
         clock.advance(stepMs);
       }

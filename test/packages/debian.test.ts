@@ -189,3 +189,16 @@ test.skipIf(!isRoot)(
     expect((await machine.run(`dpkg --install ${oldPackage}`)).text).toMatch(/n1 (may stop|is waiting)/);
   },
 );
+
+test.skipIf(!isRoot)('the gateway directory of `quorate init` makes the service a gateway', async () => {
+  const machine = await DebianMachine.boot({ '/old': distDir });
+  const flags = `--gateway 127.0.0.2 --retention 7d --base-port ${await findFreeBasePort()}`;
+  const setup = await machine.run(`set -e; dpkg --install ${oldPackage}; cd /root
+    quorate init 127.0.0.1 ${flags}; cd quorate-cluster
+    mkdir gateway/cells; echo '{"cells":[]}' >gateway/cells/unused.json; echo UNUSED=/etc/quorate/cells >>gateway/quorate.env
+    gateway/start systemd; runuser -u quorate -- cat /etc/quorate/cells/unused.json`);
+  expect(setup.code, setup.text).toBe(0);
+  expect(
+    (await machine.run('. /etc/quorate/quorate.env; export QUORATE_URL QUORATE_CA_FILE; quorate ready')).text,
+  ).toContain('no cluster member is reachable from this gateway');
+});
