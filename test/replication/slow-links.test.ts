@@ -108,8 +108,7 @@ test('a state transfer sends each chunk once, even if a chunk takes longer than 
   for (let count = 0; count < 12; count += 1) await cluster.scheduler.complete(cluster.export(leader, 100_000));
   await cluster.runFor(30_000);
   const newcomer = cluster.createJoiningNode('n4');
-  const wire = new Wire(toBytesPerMs(1));
-  cluster.throttle(newcomer, 'downlink', wire);
+  cluster.throttle(newcomer, 'downlink', new Wire(toBytesPerMs(1)));
   await cluster.start(newcomer);
   const change = { kind: 'add', node: newcomer.id, replaces: null, expected: null } as const;
   await cluster.scheduler.complete(leader.runningStore.cluster.changeMembers(change));
@@ -119,7 +118,8 @@ test('a state transfer sends each chunk once, even if a chunk takes longer than 
   });
   expect(newcomer.logLines).toContain('info: state transfer completed');
   expect(newcomer.runningStore.ready).toBe(true);
-  expect(wire.sentBytes).toBeLessThan(1.3 * 1_200_000);
+  // The plan, the index and the log each fit in one chunk.
+  expect(countSent(cluster, 'transfer-response')).toBe(3);
 });
 
 test('the repair of a corrupt entry takes at most one copy from each peer', async () => {
