@@ -204,6 +204,24 @@ tests:
           - labels: ALERTS{alertname="QuorateArchiveVersionsRemain", alertstate="firing", severity="warning", job="quorate", instance="n1"}
             value: 1
 
+  - name: QuorateArchiveRuleIneffective
+    interval: 1m
+    input_series:
+      - *up
+      - *ready
+      - { series: 'quorate_archive_rule_ineffective{job="quorate", instance="n1", rule="a/paid"}', values: '1x20' }
+      - { series: 'quorate_archive_rule_ineffective{job="quorate", instance="n1", rule="a/error"}', values: '0x20' }
+      - { series: 'quorate_archive_rule_ineffective{job="quorate", instance="n2", rule="a/paid"}', values: '1x20' }
+      - { series: 'quorate_is_leader{job="quorate", instance="n1"}', values: '1x20' }
+      - { series: 'quorate_is_leader{job="quorate", instance="n2"}', values: '0x20' }
+    promql_expr_test:
+      - { expr: 'ALERTS{alertstate="firing"}', eval_time: 14m }
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 15m
+        exp_samples:
+          - labels: ALERTS{alertname="QuorateArchiveRuleIneffective", alertstate="firing", severity="warning", job="quorate", instance="n1", rule="a/paid"}
+            value: 1
+
   - name: QuorateDiskSlow
     interval: 1m
     input_series:

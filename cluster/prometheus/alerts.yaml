@@ -118,6 +118,15 @@ groups:
           description: 'Run `quorate archive` for details, and grant s3:ListBucketVersions and s3:DeleteObjectVersion.'
           runbook_url: '{{ or $externalLabels.manual_url "http://localhost:4318/ui/docs" }}/operations.html#quoratearchiveversionsremain'
 
+      - alert: QuorateArchiveRuleIneffective
+        expr: quorate_archive_rule_ineffective == 1 and ignoring (rule) quorate_is_leader == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The archive rule {{ $labels.rule }} keeps no traces'
+          description: Its traces expire with the shortest period of --archive-keep. Run `quorate archive` for the reason.
+          runbook_url: '{{ or $externalLabels.manual_url "http://localhost:4318/ui/docs" }}/operations.html#quoratearchiveruleineffective'
+
       - alert: QuorateDiskSlow
         expr: histogram_quantile(0.99, rate(quorate_log_sync_duration_seconds_bucket[5m])) > 0.5
         for: 10m

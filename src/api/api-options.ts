@@ -11,6 +11,7 @@ import type { Clock } from '../platform/clock.ts';
 import type { Executor } from '../platform/executor.ts';
 import type { QueryService, TraceService } from '../service/trace-store.ts';
 import type { RuleChecker } from './alerts/warnings/rule-checker.ts';
+import type { QueryChecker } from './alerts/warnings/rule-inputs.ts';
 import type { AuditLog } from './auth/audit.ts';
 import type { ClientWarnings } from './http/client-warnings.ts';
 import type { Authorizer } from './auth/authorizer.ts';
@@ -86,6 +87,7 @@ export interface ApiOptions extends ServerOptions {
   /** The redaction flags of this node, or null if it has none. */
   readonly redaction: RedactionRules | null;
   readonly ruleChecker: Pick<RuleChecker, 'listWarnings'>;
+  readonly checkQuery: QueryChecker;
   readonly executor: Executor;
   readonly json: JsonCodec;
   /** Token prices of AI models. Undefined without `--prices`. */

@@ -26,6 +26,7 @@ import { differenceRoutes } from './query/difference-routes.ts';
 import { eventRoutes } from './query/event-routes.ts';
 import { openApiRoute } from './v1/openapi-route.ts';
 import { checkQueryParameters } from './v1/unknown-parameters.ts';
+import { checkSubmittedQueries, queryWarningRoutes } from './query/query-warnings.ts';
 import { SpanReaderFactory } from './query/span-reader.ts';
 import { searchRoutes } from './query/search-routes.ts';
 import { statisticsRoutes } from './query/statistics-routes.ts';
@@ -80,14 +81,16 @@ export async function registerDataRoutes(server: FastifyInstance, options: Statu
 /** Registers the routes that only read traces. A gateway also serves these across several cells. */
 export async function registerReadRoutes(
   server: FastifyInstance,
-  options: Pick<ApiOptions, 'clock' | 'executor' | 'json' | 'logger' | 'metrics' | 'prices'> & QueryDeps,
+  options: Pick<ApiOptions, 'checkQuery' | 'clock' | 'executor' | 'json' | 'logger' | 'metrics' | 'prices'> & QueryDeps,
 ): Promise<void> {
   checkQueryParameters(server);
+  checkSubmittedQueries(server, options.checkQuery);
   const readerFactory = new SpanReaderFactory(options);
   await server.register(traceRoutes, options);
   await server.register(searchRoutes, options);
   await server.register(aggregateRoutes, options);
   await server.register(exportRoutes, options);
+  await server.register(queryWarningRoutes, options);
   await server.register(statisticsRoutes, options);
   await server.register(differenceRoutes, options);
   await server.register(baselineRoutes, options);

@@ -6,6 +6,7 @@ import type { ConnectionError, FastifyInstance, FastifyRequest } from 'fastify';
 import { limits as fixedLimits } from '../common/limits.ts';
 import { strictTenantsHeader } from '../common/tenants.ts';
 import type { Address } from '../platform/pipe.ts';
+import { bufferExport } from './export/buffered-export.ts';
 import { limitJsonBodies } from './http/json-body.ts';
 import { isProbe } from './admin/health-routes.ts';
 import type { ServerOptions } from './api-options.ts';
@@ -150,6 +151,7 @@ export async function createHttpServer(
     metrics.recordHttpRequest(elapsedTime, { method, route: routeOptions.url ?? '', status: statusCode }),
   );
   await server.register(otlpHttpRoutes, options);
+  server.addHook('onSend', bufferExport);
   await registerRoutes(server);
   let isClosing = false;
   const fastifyListeners = server.server.listeners('request') as RequestListener[];

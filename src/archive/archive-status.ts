@@ -7,7 +7,7 @@ import type { LogIndex } from '../raft/types.ts';
 import type { ArchiveSettings, KeepRule } from '../store/log/archive-record.ts';
 import type { WindowInfo } from '../store/index/window-list.ts';
 import type { FileFault } from '../common/archive-faults.ts';
-import type { QueryRuleStatus } from './query-rule-settings.ts';
+import { noMatchWarning, type QueryRuleStatus } from './query-rule-settings.ts';
 
 /** The part of the status that is available only on the leader. */
 export interface ArchiverProgress {
@@ -69,7 +69,15 @@ export function hideOtherTenantsRules<Status extends ArchiveStatus>(
   if (grantedTenants === undefined || grantedTenants.has(anyTenant)) return status;
   // The matches of a rule for all tenants include those of others.
   const queryRules = status.queryRules?.flatMap((rule) =>
-    rule.tenant === anyTenant ? { ...rule, matchedTraces: null } : grantedTenants.has(rule.tenant) ? rule : [],
+    rule.tenant === anyTenant
+      ? {
+          ...rule,
+          matchedTraces: null,
+          ...(rule.warnings && { warnings: rule.warnings.filter((text) => text !== noMatchWarning) }),
+        }
+      : grantedTenants.has(rule.tenant)
+        ? rule
+        : [],
   );
   const visibleStatus = { ...status, ...(queryRules && { queryRules }) };
   if (settings === null) return visibleStatus;

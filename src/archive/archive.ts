@@ -50,7 +50,7 @@ import { type ArchiveOptions, Archiver } from './archiver.ts';
 import { type Ownership, countUnadoptedFiles, getOwnership, isBehindArchive } from './ownership.ts';
 import { divergedMessage } from './divergence-guard.ts';
 import { Prover } from './prover.ts';
-import { describeQueryRules } from './query-rule-settings.ts';
+import { RuleMonitor } from './rule-monitor.ts';
 import { TakeOverService } from './take-over/take-over-service.ts';
 import { countRows } from './file-name.ts';
 
@@ -83,6 +83,7 @@ const computeFileTotals = memoizeByJournal((files: readonly ArchivedFile[]) => (
 export class Archive {
   readonly integrity: ArchiveIntegrity;
   readonly prover: Prover;
+  readonly ruleMonitor = new RuleMonitor();
   readonly indexUpdater: IndexUpdater;
   readonly takeOverService: TakeOverService;
   readonly #node: RaftNode;
@@ -222,7 +223,7 @@ export class Archive {
     };
     const { entries } = context.archiveJournal;
     const ownership = getOwnership(entries);
-    const queryRules = describeQueryRules(group.settings.queryRules, this.files);
+    const queryRules = this.ruleMonitor.describe(group.settings.queryRules, this.files);
     const isAwaitingTakeOver = ownership === 'inherited' && this.#archiver !== null;
     return {
       place: this.#location,
@@ -329,7 +330,8 @@ export class Archive {
   async #poll(): Promise<void> {
     let previousAlarm: string | null = null;
     while (!this.#isStopped) {
-      const alarm = this.status?.alarm ?? null;
+      const { alarm = null, queryRules = [] } = this.status ?? {};
+      this.ruleMonitor.logChanges(queryRules, this.#node.context.logger);
       if (alarm !== null && previousAlarm === null) this.#node.context.logger.warn({}, alarm);
       previousAlarm = alarm;
       this.indexUpdater.poll(this.latestEntryIndex);

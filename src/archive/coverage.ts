@@ -48,15 +48,19 @@ const findGapEndMs = memoizeByJournal((entries): number => {
   const expiredThroughMs = mapRemovedFiles(entries)
     .values()
     .reduce((latestMs, { file, reason }) => (reason === 'expired' ? Math.max(latestMs, file.lastMs) : latestMs), 0);
+  return Math.max(expiredThroughMs, findSkipEndMs(entries));
+});
+
+/** Like `findGapEndMs`, for the entries that were never archived. */
+export const findSkipEndMs = memoizeByJournal((entries): number => {
   let skippedThrough = 0;
   for (const [position, entry] of entries.entries()) {
     // A `begin` beyond the previous `to` means that entries expired while archiving was stopped.
     const resumesAfterGap = entry.what === 'begin' && entry.to > (entries[position - 1]?.to ?? Infinity);
     if (entry.what === 'skip' || resumesAfterGap) skippedThrough = entry.to;
   }
-  if (skippedThrough === 0) return expiredThroughMs;
-  const nextFile = listLiveFiles(entries).find(({ first }) => first > skippedThrough);
-  return Math.max(expiredThroughMs, nextFile?.firstMs ?? Infinity);
+  if (skippedThrough === 0) return 0;
+  return listLiveFiles(entries).find(({ first }) => first > skippedThrough)?.firstMs ?? Infinity;
 });
 
 /**

@@ -36,7 +36,12 @@ export function findQueryRules(
 export interface QueryRuleStatus extends QueryRule {
   /** The traces that matched in the last day of the archive. Null if the rule has not applied to a file yet. */
   readonly matchedTraces: number | null;
+  /** Why the rule may keep no traces. Absent up to release 1.1.0. */
+  readonly warnings?: readonly string[];
 }
+
+export const noMatchWarning =
+  'It matched no trace in the last day. Check its tenant, and try its query with `quorate trace search`.';
 
 const sumRecentMatches = memoizeByJournal((files: readonly ArchivedFile[]) => {
   const fromMs = files.reduce((latestMs, { lastMs }) => Math.max(latestMs, lastMs), 0) - dayMs;

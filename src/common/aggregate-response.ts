@@ -1,6 +1,7 @@
 /** The response of `GET /api/v1/aggregate`. Its schema, in src/api/v1/schemas/aggregate.ts, describes every field. */
 import type { CountAccuracy } from './api-types.ts';
 import type { MeasureUnit } from './measures.ts';
+import type { ReportScope } from './report-scope.ts';
 
 /** An integer beyond 2^53 is a decimal string. Null if there is nothing to measure. */
 export type MeasureValue = number | string | null;
@@ -65,6 +66,8 @@ export interface AggregateResponse {
   readonly isComplete: boolean;
   readonly notSearched: readonly UnsearchedRange[];
   readonly warnings: readonly string[];
+  /** Absent in partial results, and up to release 1.1.0. */
+  readonly scope?: ReportScope;
 }
 
 export const getStepStartMs = (

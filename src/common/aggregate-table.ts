@@ -31,16 +31,21 @@ function listRows<Cell>(
       ...measures.map((measure, i) => formatValue(series[i]?.[step] ?? null, measure)),
     ]);
   };
-  const toLabels = (label: string): string[] => by.map((_, position) => (position === 0 ? label : ''));
   return [
     [...(stepMs === null ? [] : ['time']), ...[...by, ...measures].map(({ name }) => name)],
     ...groups.flatMap((group) => toRows(group.key.map(toKeyLabel), group)),
-    ...(others === null ? [] : toRows(toLabels('(others)'), others)),
-    ...(by.length === 0 || includesTotal ? toRows(toLabels('(total)'), total) : []),
+    ...(others === null ? [] : toRows(toRowLabels(othersLabel, by), others)),
+    ...(by.length === 0 || includesTotal ? toRows(toRowLabels('(total)', by), total) : []),
   ];
 }
 
-const toKeyLabel = (value: string | null): string => (value === '' ? '(empty)' : (value ?? '(not set)'));
+export const othersLabel = '(others)';
+
+/** Returns the cells of the keys for a row that is not a group. */
+export const toRowLabels = (label: string, keys: readonly unknown[]): string[] =>
+  keys.map((_, position) => (position === 0 ? label : ''));
+
+export const toKeyLabel = (value: string | null): string => (value === '' ? '(empty)' : (value ?? '(not set)'));
 
 /** The first row is the header. */
 export const formatAggregateRows = (response: AggregateResponse, formatTime: TimeFormatter): string[][] =>
@@ -56,20 +61,17 @@ function formatTableValue(value: MeasureValue, { name, unit, isApproximate }: Me
 }
 
 /** Values are not rounded. A grouped result has no total, so that its columns can be summed. */
-export const listAggregateCsvRows = (response: AggregateResponse, formatTime: TimeFormatter): CsvCell[][] =>
-  listRows(response, formatTime, toCsvCell, false);
-
 export const formatAggregateCsv = (response: AggregateResponse, formatTime: TimeFormatter): string =>
-  formatCsv(listAggregateCsvRows(response, formatTime));
+  formatCsv(listRows(response, formatTime, toCsvCell, false));
 
 const toCsvCell = (value: MeasureValue): CsvCell =>
   typeof value === 'string' && /^-?\d+$/.test(value) ? BigInt(value) : value;
 
+export const overlapWarning = 'The groups overlap: a span with several values for a key counts in the group of each.';
+
 /** Returns a warning if a span is in several rows, which then do not add up to the total. Otherwise returns null. */
 export const describeGroupOverlap = ({ groups, others, total }: AggregateResponse): string | null =>
-  groups.reduce((sum, { spans }) => sum + spans, others?.spans ?? 0) > total.spans
-    ? 'The groups overlap: a span with several values for a key counts in the group of each.'
-    : null;
+  groups.reduce((sum, { spans }) => sum + spans, others?.spans ?? 0) > total.spans ? overlapWarning : null;
 
 /** Returns what a reader must know to interpret the values: omitted groups, missing attributes, estimates and gaps. */
 export function listAggregateNotes(response: AggregateResponse, formatTime: TimeFormatter): string[] {
@@ -77,7 +79,7 @@ export function listAggregateNotes(response: AggregateResponse, formatTime: Time
   const approximateNames = measures.filter(({ isApproximate }) => isApproximate).map(({ name }) => name);
   const overlap = describeGroupOverlap(response);
   return [
-    ...(overlap === null ? [] : [overlap]),
+    ...(overlap === null || warnings.includes(overlap) ? [] : [overlap]),
     ...(groups.length < groupCount ? [`Showing ${groups.length} of ${pluralize(groupCount, 'group')}.`] : []),
     ...measures
       .filter(({ missing }) => missing > 0)
@@ -86,17 +88,5 @@ export function listAggregateNotes(response: AggregateResponse, formatTime: Time
     ...(counted === 'all' ? [] : [`Resent spans may be counted twice: ${formatCountAccuracy(counted)} match.`]),
     ...warnings,
     ...notSearched.map(({ fromMs, toMs }) => `Incomplete from ${formatTime(fromMs)} to ${formatTime(toMs)}.`),
-  ];
-}
-
-/** Returns the notes on one part of an export. They have no figures, so those of different parts can be merged. */
-export function listExportNotes(response: AggregateResponse): string[] {
-  const { measures, counted, warnings } = response;
-  return [
-    ...warnings,
-    ...[describeGroupOverlap(response)].filter((note) => note !== null),
-    ...measures.filter(({ missing }) => missing > 0).map(({ name }) => `${name}: some spans have no value.`),
-    ...measures.filter(({ isApproximate }) => isApproximate).map(({ name }) => `Approximate: ${name}.`),
-    ...(counted === 'all' ? [] : ['Resent spans may be counted twice.']),
   ];
 }

@@ -58,7 +58,7 @@ export interface AlertCoverage {
   readonly lastSeenAtMs: number | null;
   /** How many of them had no value that the rule could read. For a trace rule, the traces that could not be read. */
   readonly unreadable: number;
-  /** The spans that arrived too late for all their windows, since the rule was loaded. 0 for a trace rule. */
+  /** The spans that arrived too late for all their windows, since the rule was loaded. For a trace rule, the imported triggers of a backtest. */
   readonly late: number;
 }
 
@@ -127,6 +127,8 @@ export interface AlertsResponse {
 
 /** For a threshold, `examined` and `unreadable` describe the window with the most unreadable values, or the fullest. */
 export interface AlertBacktest extends Pick<AlertRuleStatus, 'alert' | 'tenant' | 'kind' | 'warnings'>, AlertCoverage {
+  /** A sentence that states what was examined. Absent up to release 1.1.0. */
+  readonly summary?: string;
   /** How often the rule would have fired, including firings that `transitions` omits. */
   readonly fired: number;
   /** Oldest first, and at most 1,000. For a trace rule, only the firings. */

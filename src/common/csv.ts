@@ -11,16 +11,18 @@ export const byteOrderMark = '\uFEFF';
 
 /** Includes the full-width signs, which spreadsheets accept in some locales. */
 const formulaPattern = /^(?:[\t\r\n]|\s*[=+\-@\uFF1D\uFF0B\uFF0D\uFF20])/;
-const negativeNumberPattern = /^-(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i;
+/** A plus sign counts only with a decimal point. Otherwise the text may be a phone number, whose sign would be lost. */
+const signedNumberPattern = /^(?:-\d+|[+-](?:\d+\.\d*|\.\d+))(?:e[+-]?\d+)?$/i;
 /**
  * A spreadsheet that splits on semicolons or tabs starts a cell after each of them. It honors quotes only at the start
  * of its own cells, so a quoted line break starts one too.
  */
 const innerCellPattern = /([;\t\r\n][\s"]*)([^;\t\r\n]*)/g;
 
-/** Prevents CSV injection: spreadsheets would evaluate text that starts like a formula. A negative number is none. */
-const escapeFormula = (text: string): string =>
-  formulaPattern.test(text) && !negativeNumberPattern.test(text) ? `'${text}` : text;
+export const resemblesFormula = (text: string): boolean => formulaPattern.test(text) && !signedNumberPattern.test(text);
+
+/** Prevents CSV injection: spreadsheets would evaluate text that starts like a formula. */
+const escapeFormula = (text: string): string => (resemblesFormula(text) ? `'${text}` : text);
 
 function escapeCsvCell(value: CsvCell): string {
   if (typeof value !== 'string') return String(value ?? '');

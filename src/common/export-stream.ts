@@ -3,8 +3,18 @@
  * lines of progress. Only its last line shows that the file is complete.
  */
 import type { GapFields } from './gap-encoding.ts';
+import type { ReportScope } from './report-scope.ts';
 
-export const exportFormats = ['csv', 'otlp'] as const;
+export const exportFormats = ['csv', 'otlp', 'xlsx'] as const;
+export const tableFormats = ['csv', 'xlsx'] as const;
+export type ExportFormat = (typeof exportFormats)[number];
+export type TableFormat = (typeof tableFormats)[number];
+
+export const exportFileTypes = {
+  csv: { extension: 'csv', contentType: 'text/csv; charset=utf-8' },
+  otlp: { extension: 'jsonl', contentType: 'application/jsonl' },
+  xlsx: { extension: 'xlsx', contentType: 'application/vnd.openxmlformats-officedocument.spreadsheetml.sheet' },
+} as const;
 
 export interface ExportProgress {
   /** From 0 to 1. */
@@ -18,6 +28,8 @@ export interface ExportPartLine {
   readonly progress: ExportProgress;
   /** Whole lines of the file. */
   readonly data?: string;
+  /** The next bytes of a binary file. */
+  readonly base64?: string;
 }
 
 export interface ExportResult {
@@ -25,6 +37,8 @@ export interface ExportResult {
   readonly isComplete: boolean;
   readonly warnings: readonly string[];
   readonly gaps?: GapFields['gaps'];
+  /** Absent up to release 1.1.0. */
+  readonly scope?: ReportScope;
 }
 
 interface ErrorLine {
@@ -49,9 +63,11 @@ export async function readExportStream(
   return outcome;
 }
 
+export const incompleteMarker = 'INCOMPLETE EXPORT:';
+
 /**
  * Returns the last line of a file that is not complete. It is valid neither as JSON nor as CSV, whose quote it leaves
  * open, so a program fails on it, and a spreadsheet shows it.
  */
 export const formatIncompleteLine = (reason: string): string =>
-  `"INCOMPLETE EXPORT: ${reason.replaceAll(/["\s]+/g, ' ').trim()}\n`;
+  `"${incompleteMarker} ${reason.replaceAll(/["\s]+/g, ' ').trim()}\n`;

@@ -5,6 +5,7 @@
  */
 import { type FileFault, fileProblems, maxListedFiles } from './archive-faults.ts';
 import {
+  archivedGap,
   type Gap,
   hasGap,
   isPermanentGap,
@@ -30,9 +31,8 @@ function formatItem(gap: Gap): string {
   if (gap.kind === 'unrecognized') return gap.item;
   const { kind, ...parameters } =
     gap.kind === 'faulty-file' ? { kind: gap.kind, file: gap.fault.name, problem: gap.fault.problem } : gap;
-  return [kind, ...Object.entries<string>(parameters).map(([name, value]) => `${name}=${encodeValue(value)}`)].join(
-    '; ',
-  );
+  const pairs = Object.entries<string | true>(parameters).map(([name, value]) => `${name}=${encodeValue(`${value}`)}`);
+  return [kind, ...pairs].join('; ');
 }
 
 function parseItem(item: string): Gap {
@@ -42,8 +42,9 @@ function parseItem(item: string): Gap {
   // The cast makes the compiler require a case for every kind.
   const kind = name as Exclude<Gap['kind'], 'unrecognized'>;
   switch (kind) {
-    case 'more-pages':
     case 'expired':
+      return parameters['archived'] === 'true' ? archivedGap : { kind };
+    case 'more-pages':
     case 'expiry-unknown':
     case 'lost':
     case 'archive-unreachable':

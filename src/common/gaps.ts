@@ -15,8 +15,11 @@ export type NotSearchedReason = (typeof notSearchedReasons)[number];
 export type Gap =
   /** The rest of the trace, or of the search result, is on later pages. */
   | { readonly kind: 'more-pages' }
-  /** Retention has removed data from the places that the read covers. */
-  | { readonly kind: 'expired' }
+  /**
+   * Retention has removed data from the places that the read covers. With `archived`, the archive has some of it. That
+   * is a parameter, and accompanies the plain gap, because released clients fail on a kind that they do not know.
+   */
+  | { readonly kind: 'expired'; readonly archived?: true }
   /** The node lacks its expiry markers, so the trace may be partly expired (rule P14). */
   | { readonly kind: 'expiry-unknown' }
   /** An operator has accepted that archived data is gone. */
@@ -48,8 +51,16 @@ export const selectGaps = <Kind extends Gap['kind']>(
 ): Extract<Gap, { kind: Kind }>[] =>
   gaps.filter((gap): gap is Extract<Gap, { kind: Kind }> => kinds.some((kind) => kind === gap.kind));
 
-/** True if the data no longer exists, so that neither a retry nor a repair would return it. */
+/** True if neither a retry nor a repair would return the data to the same request. */
 export const isPermanentGap = ({ kind }: Gap): boolean => kind === 'expired' || kind === 'lost';
+
+export const archivedGap = { kind: 'expired', archived: true } as const satisfies Gap;
+
+export const isArchivedGap = (gap: Gap): boolean => gap.kind === 'expired' && gap.archived === true;
+
+/** Whether a result has all that was asked for. A request without a start asks only for the spans that still exist. */
+export const isCompleteDespite = (gaps: readonly Gap[], { hasStart }: { readonly hasStart: boolean }): boolean =>
+  gaps.every((gap) => !hasStart && isPermanentGap(gap) && !isArchivedGap(gap));
 
 export const toFaultGaps = (faults: Iterable<FileFault>): Gap[] =>
   Array.from(faults, (fault) => ({ kind: 'faulty-file', fault }));
@@ -113,6 +124,8 @@ export function describeGaps(gaps: readonly Gap[], subject: 'trace' | 'time rang
       case 'more-pages':
         return `This ${subject} is too large for this API, so only its first spans are shown. Open it in the Quorate UI to see all of it.`;
       case 'expired':
+        if (gaps.some(isArchivedGap))
+          return `Part of this ${subject} has expired from the log, and is in the archive: add --archive, or archive=true over HTTP.`;
         // Spans that have left the log may be intact in the unreachable archive.
         return hasGap(gaps, 'archive-unreachable', 'lost') ? null : `Part of this ${subject} has expired.`;
       case 'expiry-unknown':

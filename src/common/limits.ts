@@ -101,6 +101,14 @@ export const limits = {
   exportSliceSpans: 25_000,
   /** Maximum number of hash partitions, each with its own scan, for the groups of one step in an export. */
   exportPartitionsMax: 256,
+  /** Maximum number of steps in an export of groups. A shorter step is lengthened, with a warning. */
+  exportStepsMax: 1_000_000,
+  /** Maximum size of a plain export over HTTP/1.0, which is prepared in memory so that it can be sent with its length. */
+  exportBufferedBytesMax: 32 * MiB,
+  /** Maximum number of rows in an xlsx export, which is what a sheet holds below its header. */
+  spreadsheetRowsMax: 1_048_575,
+  /** Maximum number of traces with amounts in log records for which a report checks each record for a stored span. Beyond it, a trace is skipped if one of its spans has the amount too. */
+  orphanCheckTracesMax: 5_000,
   /** Deadline for one page of a search that includes the archive; the page is normally returned after half of this time, with a link to the next one. */
   archiveSearchMs: 20_000,
   /** Maximum size of a trace returned to Grafana; larger traces are truncated. The response then includes a note about the truncation. */
@@ -724,6 +732,9 @@ export const documentedLimits = [
   'queryRestartsMax',
   'exportsAtOnce',
   'exportColumnsMax',
+  'exportStepsMax',
+  'exportBufferedBytesMax',
+  'spreadsheetRowsMax',
   'archiveSearchMs',
   'archiveReadMs',
   'queryCharactersMax',

@@ -24,6 +24,28 @@ export function isTimeZone(name: string): boolean {
   }
 }
 
+/** `Intl` reads these as other zones than those that they usually stand for: BST is Dhaka, and AST is Anchorage. */
+const misleadingAbbreviationPattern = /^(?:ACT|ART|AST|BST|ECT|MIT|NST|SST)$/i;
+/** The other names that `Intl` accepts, although the IANA database lacks them. */
+const nonstandardNamePattern =
+  /^(?:(?!CET|EET|EST|GMT|HST|MET|MST|PRC|ROC|ROK|UCT|UTC|WET)[A-Z]{3}|SystemV\/.*|US\/Pacific-New|Canada\/East-Saskatchewan)$/i;
+
+const getCanonicalName = (timeZone: string): string => getFormatter(timeZone).resolvedOptions().timeZone;
+
+/** Returns why a user may not request the zone, as a phrase that follows its name. Returns null if it is valid. */
+export function findTimeZoneProblem(name: string): string | null {
+  if (!isTimeZone(name)) return 'is not a known time zone';
+  return misleadingAbbreviationPattern.test(name)
+    ? `is ambiguous, and would be read as ${getCanonicalName(name)}`
+    : null;
+}
+
+/** Returns a warning if a valid zone is neither an IANA name nor an offset. */
+export const listTimeZoneWarnings = (name: string): string[] =>
+  nonstandardNamePattern.test(name)
+    ? [`The time zone ${name} is not an IANA name, and was read as ${getCanonicalName(name)}: use the name of a city.`]
+    : [];
+
 /** Returns the zone of this process or browser. If it has no IANA name, as with `TZ=CET-1`, returns its current offset. */
 export function getLocalTimeZone(): string {
   const { timeZone = '' } = new Intl.DateTimeFormat().resolvedOptions() as { readonly timeZone?: string };

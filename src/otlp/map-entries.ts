@@ -25,6 +25,12 @@ const listMaps = (anyValue: Uint8Array): Uint8Array[][] =>
 export const countMaps = (keyValues: readonly Uint8Array[]): number =>
   keyValues.flatMap((entry) => readFieldValues(entry, valueTag)).flatMap(listMaps).length;
 
+/** Whether one of the KeyValue messages has an array with a map, however short. */
+export const hasArrayOfMaps = (keyValues: readonly Uint8Array[]): boolean =>
+  keyValues
+    .flatMap((entry) => readFieldValues(entry, valueTag))
+    .some((value) => readFieldValues(value, arrayTag).length > 0 && listMaps(value).length > 0);
+
 /** Returns the KeyValue messages that a name selects, among `keyValues` or inside their maps. */
 export const findNamedEntries = (
   keyValues: readonly Uint8Array[],

@@ -15,6 +15,11 @@ import { explainTrap } from '../query/vector/kernel.ts';
 import { isOverflow, MeasurePasses, type MeasureReads } from './measure-passes.ts';
 import type { AggregationResult, Consistency } from './views/consistency.ts';
 
+export interface MeasuredSpans extends AggregationResult<AggregateResponse> {
+  /** See caveats.ts. */
+  readonly caveats: ReadonlySet<string>;
+}
+
 /**
  * Rejects with `bad-request` if a measure is invalid or the aggregation is too large, with `overloaded` if other queries
  * hold the memory that it needs, and with the errors of any read.
@@ -35,7 +40,7 @@ export const measurePartition = (
   reads: MeasureReads,
   consistency: Consistency | null,
   request: MeasureRequest & { readonly rowPartition: KeyPartition },
-): Promise<AggregationResult<AggregateResponse> | null> =>
+): Promise<MeasuredSpans | null> =>
   runPasses(reads, consistency, request).catch((error: unknown) => {
     if (!(error instanceof TableOverflowError)) throw explainTrap(error);
     const { overflow, plan } = error;
@@ -51,7 +56,7 @@ async function runPasses(
   reads: MeasureReads,
   consistency: Consistency | null,
   request: MeasureRequest,
-): Promise<AggregationResult<AggregateResponse>> {
+): Promise<MeasuredSpans> {
   const isLong = reads.progress !== undefined;
   const {
     result: report,
@@ -80,7 +85,7 @@ async function runPasses(
     notSearched,
     warnings: [...describeGaps(gaps, 'time range'), ...doubts.map(({ message }) => message)],
   };
-  return { ...freshness, gaps, result };
+  return { ...freshness, gaps, result, caveats };
 }
 
 function explainOverflow(

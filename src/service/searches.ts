@@ -16,6 +16,7 @@ import { type AgentUsage, computeAgentUsage, type UsageRequest } from '../query/
 import { type TraceComparison, type TraceComparisonRequest, compareTraces } from '../query/analysis/compare-traces.ts';
 import type { Query } from '../query/language/query.ts';
 import type { ReadView, TraceFinder } from '../query/read-view.ts';
+import { PartialTraceFilter } from '../query/search/partial-traces.ts';
 import { type RankedSummary, search, type SearchOptions, type SearchResults } from '../query/search/search.ts';
 import { getStartUpperBound, type TimeRangeNs, toRecordTimeRange } from '../query/time-range.ts';
 import { emptyLog, type LogIndex } from '../raft/types.ts';
@@ -28,6 +29,7 @@ import { canMatchPartialTrace, canMissingDataPreventMatch, dependsOnWholeTrace }
 import type { ReadSnapshot } from './views/read-snapshot.ts';
 import type { ReadViewFactory } from './views/read-views.ts';
 import { TraceTail } from './trace-tail.ts';
+import type { RangeCoverage } from './range-coverage.ts';
 import { withRangeGaps } from './range-gaps.ts';
 
 export interface SearchPageRequest {
@@ -42,6 +44,8 @@ export interface SearchPageRequest {
   readonly timeBudgetMs: number;
   /** Receives the spans of each matching trace before it is returned. See `SearchOptions`. */
   readonly visit?: NonNullable<SearchOptions['visit']>;
+  /** Judges a partly expired trace by its remaining spans, as a deletion does, instead of omitting it. */
+  readonly includesPartialTraces?: boolean;
   /** If present, the archive is searched too, and this signal aborts the search when the client disconnects. */
   readonly archive?: AbortSignal;
 }
@@ -87,6 +91,7 @@ interface ArchivePageState {
 export interface ArchiveSearchDeps {
   /** Null if no archive is configured. */
   readonly archive: ReadableArchive | null;
+  readonly coverage: RangeCoverage;
   readonly readCombinedTrace: (traceId: Uint8Array, options: CombinedTraceOptions) => Promise<CombinedTrace>;
 }
 
@@ -170,13 +175,14 @@ export class SearchService {
     read: (options: SearchOptions) => Promise<Result>,
     includesArchive = false,
   ): Promise<Result & Freshness> {
-    return this.#views.withView(consistency, { kind: 'search', timeBudgetMs }, async (view) =>
-      read(
-        includesArchive
-          ? await this.#addArchive(view)
-          : { ...view, findRangeGaps: (time) => this.#findRangeGaps([], time) },
-      ),
-    );
+    return this.#views.withView(consistency, { kind: 'search', timeBudgetMs }, async (view) => {
+      if (includesArchive) return read(await this.#addArchive(view));
+      const { coverage } = this.#archiveDeps;
+      await coverage.prepare();
+      const partialTraces = createPartialTraceFilter(view);
+      const findRangeGaps = (time: TimeRangeNs) => mergeGaps(coverage.findGaps({ time }), partialTraces?.gaps ?? []);
+      return read({ ...view, partialTraces, findRangeGaps });
+    });
   }
 
   #addArchive(view: ReadView): Promise<SearchOptions> {
@@ -185,9 +191,8 @@ export class SearchService {
     return withArchive(view, {
       archive: this.#archiveDeps.archive,
       getBase: () => (hasExpired() ? { index: this.#baseIndex, timeMs: log.base?.timeMs ?? 0 } : null),
-      findRangeGaps: (files, time) => this.#findRangeGaps(files, time),
+      coverage: this.#archiveDeps.coverage,
       findUnadoptedFaults: (time) => this.#findUnadoptedFaults(time),
-      getOldestCoveredMs: (files) => (hasExpired() ? this.#getOldestCoveredMs(files) : 0),
     });
   }
 
@@ -206,7 +211,7 @@ export class SearchService {
       try {
         const result = await read(view);
         await checkCounts();
-        return { result, gaps: this.#findRangeGaps([], time) };
+        return { result, gaps: this.#archiveDeps.coverage.findGaps({ time }) };
       } finally {
         release();
       }
@@ -255,25 +260,6 @@ export class SearchService {
     const newFiles = (await this.#listFilesBeforeLog()).filter(({ name }) => !searchedNames.has(name));
     if (estimateArchiveScan(newFiles, time).files > 0)
       throw new QuorateError('unavailable', 'part of the log expired during the search: retry');
-  }
-
-  /** Returns the time since which the search covers every entry, or 0 if it covers the entire history. */
-  #getOldestCoveredMs([oldest]: readonly ArchivedFile[]): number {
-    if (oldest === undefined) return this.#views.node.context.log.base?.timeMs ?? 0;
-    const oldestMs = oldest.first <= emptyLog.index + 1 ? 0 : oldest.firstMs;
-    return Math.max(oldestMs, this.#archiveDeps.archive?.getCompleteFromMs() ?? 0);
-  }
-
-  /**
-   * Reports whether `time` starts before the data in `files` and in the log, or overlaps a lost file. Uses the current
-   * base, because a search can miss entries that expire while it runs.
-   */
-  #findRangeGaps(files: readonly ArchivedFile[], time: TimeRangeNs): readonly Gap[] {
-    const hasExpired =
-      this.#baseIndex > emptyLog.index && this.#getOldestCoveredMs(files) * nsPerMsNumber > Number(time.fromNs);
-    const lostFiles = (this.#archiveDeps.archive?.getLostFiles() ?? []).filter(({ first }) => first <= this.#baseIndex);
-    if (estimateArchiveScan(lostFiles, time).files > 0) return [{ kind: 'lost' }];
-    return hasExpired ? [{ kind: 'expired' }] : [];
   }
 
   async #findUnadoptedFaults({ fromNs }: TimeRangeNs): Promise<FileFault[]> {
@@ -345,12 +331,17 @@ export class SearchService {
       const { deadlineMs } = context;
       const time = continuation?.time ?? request.time;
       const startMs = view.clock.monotonicMs();
+      const { coverage } = this.#archiveDeps;
+      if (request.archive === undefined) await coverage.prepare();
       const files = request.archive === undefined ? [] : await this.#listFilesBeforeLog();
       const archiveState: ArchivePageState = { archivedIds: new Set(), skipped: new Map() };
+      const omitsPartialTraces = request.archive === undefined && request.includesPartialTraces !== true;
+      const partialTraces = omitsPartialTraces ? createPartialTraceFilter(view) : undefined;
       const results = search(
         { traces: request.query.traces, time, limit: request.limit, after: continuation?.position ?? null },
         {
           ...view,
+          partialTraces,
           ...(request.visit === undefined ? {} : { visit: request.visit }),
           ...this.#createArchiveSource(request, files, archiveState, snapshot),
           emptyPageDeadlineMs:
@@ -366,17 +357,21 @@ export class SearchService {
       const skipped = [...archiveState.skipped.values()];
       if (this.#archiveDeps.archive !== null) await requireStillArchived(this.#archiveDeps.archive, files, skipped);
       if (request.archive !== undefined && next === null) skipped.push(...(await this.#findUnadoptedFaults(time)));
+      const read = { time, traces: request.query.traces, files: request.archive && files };
       const faultGaps = toFaultGaps(view.visibility.maskFaults(skipped));
       return {
         ...end,
         next: next === null ? null : encodePageToken(request.query, { snapshot, time, position: next }),
-        gaps: mergeGaps(next === null ? this.#findRangeGaps(files, time) : [], faultGaps),
+        gaps: mergeGaps(next === null ? coverage.findGaps(read) : [], partialTraces?.gaps ?? [], faultGaps),
       };
     } finally {
       release();
     }
   }
 }
+
+const createPartialTraceFilter = ({ expiry }: ReadView): PartialTraceFilter | undefined =>
+  expiry && new PartialTraceFilter(expiry);
 
 /** Sets `isArchived` on each trace whose ID is in `archivedIds` when it is yielded. */
 export async function* markArchived(results: SearchResults, archivedIds: ReadonlySet<string>): SearchResults {

@@ -27,12 +27,12 @@ import type { Consistency, Freshness, AggregationResult } from './views/consiste
 import type { ReadViewFactory } from './views/read-views.ts';
 import type { SearchService } from './searches.ts';
 import { readServiceMap } from './service-map.ts';
-import { type Gap, mergeGaps } from '../common/gaps.ts';
+import { mergeGaps } from '../common/gaps.ts';
 import { limits } from '../common/limits.ts';
-import { nsPerMs } from '../common/units.ts';
+import { widenQuery } from '../query/measure/amount-conditions.ts';
 import type { MeasureQuery } from '../query/measure/measure-plan.ts';
 import { tabulateSpans, type Tabulation } from '../query/measure/tabulate-spans.ts';
-import { emptyLog } from '../raft/types.ts';
+import type { RangeCoverage } from './range-coverage.ts';
 import type { SearchOptions } from '../query/search/search.ts';
 import { hasOnlySpanConditions } from '../query/language/query-rewrites.ts';
 import { computeTraceHistogram, groupTraceSpans } from './trace-statistics.ts';
@@ -55,8 +55,10 @@ const describeCoverage = (uncountedWindows: Parameters<typeof computeCompleteFro
 export class StatisticsService {
   readonly #views: ReadViewFactory;
   readonly #searchService: Pick<SearchService, 'withSearchView'>;
+  readonly #coverage: RangeCoverage;
 
-  constructor(views: ReadViewFactory, searches: Pick<SearchService, 'withSearchView'>) {
+  constructor(views: ReadViewFactory, searches: Pick<SearchService, 'withSearchView'>, coverage: RangeCoverage) {
+    this.#coverage = coverage;
     this.#views = views;
     this.#searchService = searches;
   }
@@ -198,23 +200,17 @@ export class StatisticsService {
   tabulateSpans(consistency: Consistency | null, query: MeasureQuery): Promise<AggregationResult<RetainedTabulation>> {
     const read = async (view: SearchOptions) => {
       const { gaps = [], ...tabulation } = await tabulateSpans(view, query);
-      const rangeGaps = view.archive && view.findRangeGaps?.(query.time);
+      const { time } = query;
+      // A span that does not match can still contribute amounts.
+      const traces = tabulation.table.plan.amountCondition === null ? query.traces : widenQuery(query.traces);
+      const retainedFromMs =
+        view.archive?.getRetainedFromMs(time, traces) ?? this.#coverage.getRetainedFromMs({ time });
       return {
-        result: { ...tabulation, retainedFromMs: view.archive?.getRetainedFromMs() ?? this.#retainedFromMs },
-        gaps: mergeGaps(rangeGaps ?? this.#findExpiryGaps(query.time), gaps),
+        result: { ...tabulation, retainedFromMs },
+        gaps: mergeGaps(view.findRangeGaps?.(time, traces) ?? [], gaps),
       };
     };
     return this.#searchService.withSearchView(limits.searchStreamMs, consistency, read, query.includesArchive);
-  }
-
-  get #retainedFromMs(): number {
-    const { base } = this.#views.node.context.log;
-    return base !== null && base.position.index > emptyLog.index ? base.timeMs : 0;
-  }
-
-  /** Call this after a read of the log, which can miss entries that expire meanwhile. */
-  #findExpiryGaps({ fromNs }: TimeRangeNs): Gap[] {
-    return this.#retainedFromMs > Number(fromNs / nsPerMs) ? [{ kind: 'expired' }] : [];
   }
 
   /** Runs `read` on a view that is meant for rollups: it needs no permit, and is not throttled. */
@@ -222,9 +218,10 @@ export class StatisticsService {
     consistency: Consistency | null,
     read: (view: SearchOptions) => Promise<Result>,
   ): Promise<Result & Freshness> {
-    return this.#views.withView(consistency, { kind: 'aggregation' }, (view) =>
-      read({ ...view, findRangeGaps: (time) => this.#findExpiryGaps(time) }),
-    );
+    return this.#views.withView(consistency, { kind: 'aggregation' }, async (view) => {
+      await this.#coverage.prepare();
+      return read({ ...view, findRangeGaps: (time) => this.#coverage.findGaps({ time }) });
+    });
   }
 
   #read<Result extends object>(
@@ -232,9 +229,9 @@ export class StatisticsService {
     time: TimeRangeNs,
     read: (view: ReadView) => Promise<Result>,
   ): Promise<AggregationResult<Result>> {
-    return this.#views.withView(consistency, { kind: 'aggregation' }, async (view) => ({
+    return this.withRollupView(consistency, async (view) => ({
       result: await read(view),
-      gaps: this.#findExpiryGaps(time),
+      gaps: this.#coverage.findGaps({ time }),
     }));
   }
 

@@ -49,6 +49,9 @@ import {
   type TraceLookupPage,
 } from './lookup.ts';
 import { createPolicyFlagSource, type PolicyOptions } from './policy-flags.ts';
+import { RangeCoverage } from './range-coverage.ts';
+import { getOwnership } from '../archive/ownership.ts';
+import { ArchivedTimes } from './archive/archived-times.ts';
 import { ReadResources } from './read-resources.ts';
 import { SearchService, type CombinedTrace, type CombinedTraceOptions } from './searches.ts';
 import { StatisticsService } from './statistics.ts';
@@ -150,6 +153,7 @@ export class TraceStore {
   readonly #ingest: IngestBatcher;
   readonly #largeLookupSemaphore: Semaphore;
   readonly #lookupArenas = new LookupArenaPool();
+  readonly #archivedTimes: ArchivedTimes;
   readonly #resources: ReadResources;
   readonly #eventReader: EventReader;
   #unrestrictedReadApi: NodeReadApi | null = null;
@@ -199,6 +203,16 @@ export class TraceStore {
     };
     this.#readableArchive = archiveReader && { ...catalog, reader: archiveReader };
     this.#unconfiguredArchive = archive === null ? { ...catalog, reader: missingArchiveReader } : null;
+    this.#archivedTimes = new ArchivedTimes({
+      clock: platform.clock,
+      archive: this.#readableArchive,
+      listFiles: () => this.archive.files,
+      awaitsTakeOver: () => getOwnership(archiveJournal.entries) !== 'owned',
+      getBase: () => ({
+        index: node.context.log.base?.position.index ?? 0,
+        timeMs: node.context.log.base?.timeMs ?? 0,
+      }),
+    });
     this.#resources = new ReadResources(node);
     this.#largeLookupSemaphore = createLargeLookupSemaphore(platform.clock, limits.largeLookupsAtOnce);
     const { throttle } = this.#resources;
@@ -310,8 +324,12 @@ export class TraceStore {
 
   #toReadApi(views: ReadViewFactory): NodeReadApi {
     const { visibility, query } = views;
+    const archive = this.#readableArchive;
+    const archivedTimes = this.#archivedTimes;
+    const coverage = new RangeCoverage({ context: this.#node.context, archive, archivedTimes, visibility });
     const searches = new SearchService(views, {
-      archive: this.#readableArchive,
+      archive,
+      coverage,
       readCombinedTrace: (traceId, options) => this.#readCombinedTrace(traceId, visibility, options),
     });
     return {
@@ -320,7 +338,7 @@ export class TraceStore {
       progress: query?.progress,
       runLong: (control, read) => views.runLong(control, (longViews) => read(this.#toReadApi(longViews))),
       searches,
-      statistics: new StatisticsService(views, searches),
+      statistics: new StatisticsService(views, searches, coverage),
       events: new EventFeed(this.#node, this.#eventReader, visibility),
     };
   }

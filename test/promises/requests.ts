@@ -56,8 +56,9 @@ export const queriesByRoute: Readonly<Record<string, readonly string[]>> = {
   ],
   '/api/v1/export/groups': [
     'q=root&by=operation&measure=count&sort=count&order=asc&step=1h&from=now-1h&to=now&over=1&upTo=99999999999&estimate=true',
-    'range=today&timeZone=UTC',
+    'range=today&timeZone=UTC&format=csv',
   ],
+  '/api/v1/query-warnings': ['q=root&measure=count&key=operation'],
   '/api/v1/turns': [`q=agent:*&over=1&upTo=99999999999&${rangeParams}`, 'after=1'],
   '/api/v1/usage': [`by=agent&q=&${rangeParams}`],
   '/api/v1/prices': ['model=opal-4'],

@@ -5,7 +5,12 @@
 import './download.css';
 import { signal } from '@preact/signals';
 import { byteOrderMark } from '../../src/common/csv.ts';
-import { type ExportProgress, formatIncompleteLine, readExportStream } from '../../src/common/export-stream.ts';
+import {
+  exportFileTypes,
+  type ExportProgress,
+  formatIncompleteLine,
+  readExportStream,
+} from '../../src/common/export-stream.ts';
 import { ndjsonContentType } from '../../src/common/query-stream.ts';
 import { ApiError, createCutOffError, getErrorMessage, readResponseLines, sendRequest } from '../api.ts';
 import { pluralize } from '../format.ts';
@@ -23,7 +28,12 @@ export interface DownloadedFile {
   readonly warnings: readonly string[];
 }
 
-const mimeTypes = { csv: 'text/csv', json: 'application/json', jsonl: 'application/jsonl' } as const;
+const mimeTypes = {
+  csv: 'text/csv',
+  json: 'application/json',
+  jsonl: 'application/jsonl',
+  xlsx: exportFileTypes.xlsx.contentType,
+} as const;
 
 type DownloadState =
   | ({ readonly cancel: () => void } & Parameters<DownloadControl['onProgress']>[0])
@@ -54,7 +64,8 @@ export async function download(
     controller.signal.throwIfAborted();
     const reasons = warnings.join(' ');
     const content = [...(extension === 'csv' ? [byteOrderMark] : []), ...parts];
-    if (!isComplete) content.push(formatIncompleteLine(reasons));
+    // The server marks a spreadsheet.
+    if (!isComplete && extension !== 'xlsx') content.push(formatIncompleteLine(reasons));
     saveFile(`${name}${isComplete ? '' : ' incomplete'}.${extension}`, mimeTypes[extension], content);
     setState(
       isComplete && reasons === ''
@@ -73,9 +84,10 @@ export async function fetchExport(
 ): Promise<DownloadedFile> {
   const response = await sendRequest(path, { signal: abortSignal, headers: { accept: ndjsonContentType } });
   const parts: Blob[] = [];
-  const outcome = await readExportStream(readResponseLines(response, abortSignal), ({ data, progress }) => {
+  const outcome = await readExportStream(readResponseLines(response, abortSignal), ({ data, base64, progress }) => {
     // A browser can move blobs to its disk, but not strings.
     if (data !== undefined) parts.push(new Blob([data]));
+    if (base64 !== undefined) parts.push(new Blob([Uint8Array.from(atob(base64), (byte) => byte.charCodeAt(0))]));
     onProgress(progress);
   });
   if (outcome.kind === 'truncated') throw createCutOffError();

@@ -23,7 +23,10 @@ export async function alertRoutes(
     void reply.header('quorate-node', store.id);
     const { alerts } = store;
     await alerts.checkNames(principal);
-    const rules = addWarnings(alerts.list(principal), alerts.ruleSet.rules, (rule) => ruleChecker.listWarnings(rule));
+    const rules = addWarnings(alerts.list(principal), alerts.ruleSet.rules, (rule) => [
+      ...(alerts.ruleSet.warnings ?? []),
+      ...ruleChecker.listWarnings(rule),
+    ]);
     // A receiver's response can quote the alerts of any tenant.
     const seesAllRules = rules.length === alerts.ruleSet.rules.length;
     const deliveryFailures = alerts.deliveryFailures.map((failure) =>
@@ -33,8 +36,9 @@ export async function alertRoutes(
   });
   serve(routes.testAlerts, async ({ body, query, nowMs, principal }, reply) => {
     void reply.header('quorate-node', store.id);
-    const { rules, implicitTenantRules } = await parseRules(body, principal);
+    const { rules, implicitTenantRules, warnings = [] } = await parseRules(body, principal);
     const listWarnings = (rule: AlertRule): string[] => [
+      ...warnings,
       ...(implicitTenantRules.has(rule) && rule.tenant !== defaultTenant
         ? [
             `The rule was tested in tenant ${rule.tenant}, but nodes evaluate a rule without \`tenant\` in ${defaultTenant}. Add \`tenant: ${rule.tenant}\`.`,

@@ -49,6 +49,7 @@ export async function openAlerting(rulesPath: string, config: NodeConfig, deps: 
   };
   const getRuleSet = await watch('alert-rules', rulesPath, (content, warn) => {
     const ruleSet = parseRulesFile(content);
+    for (const warning of ruleSet.warnings ?? []) warn(warning);
     for (const rule of ruleSet.rules) {
       const warnings = deps.ruleChecker.listWarnings(rule);
       if (warnings.length > 0) warn(`rule ${getRuleKey(rule)}: ${warnings.join(' ')}`);

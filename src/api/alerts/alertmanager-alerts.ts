@@ -28,7 +28,16 @@ function listInstances(state: RuleState): readonly Instance[] {
       value: details.formattedValue ?? details.value?.toString(),
       unpriced_calls: details.unpricedCalls?.toString(),
     };
-    return alert === null ? [] : { ...alert, ...details, labels: group, annotations };
+    // Alertmanager drops an empty label, and would merge this group with that of the spans without the key.
+    const emptyKeys = Object.keys(group).filter((key) => group[key as keyof typeof group] === '');
+    return alert === null
+      ? []
+      : {
+          ...alert,
+          ...details,
+          labels: { ...group, ...(emptyKeys.length > 0 && { empty_keys: emptyKeys.join() }) },
+          annotations,
+        };
   });
 }
 

@@ -56,8 +56,21 @@ function readRuleSet(value: unknown, implicitTenant: string): RulesFile {
     if (!('tenant' in fields.values)) implicitTenantRules.add(rule);
   }
   const digest = sha256Hex(Buffer.from(JSON.stringify(value))).slice(0, 8);
-  const url = 'url' in file.values ? file.read('url', parseUrl) : null;
-  return { url, rules: [...rules.values()], digest, implicitTenantRules };
+  const url = 'url' in file.values ? file.read('url', parseLinkUrl) : null;
+  const warnings = 'url' in file.values && url === null ? [urlWarning] : [];
+  return { url, warnings, rules: [...rules.values()], digest, implicitTenantRules };
+}
+
+const urlWarning =
+  'The `url` of the file is not a plain HTTP or HTTPS URL, so alerts are sent without links. Quorate does not expand variables: substitute them in the file.';
+/** Stricter than the parsers of both JavaScript and Go, and excludes the syntax of variables and templates. */
+const linkUrlPattern =
+  /^https?:\/\/(?:[\w.~!:-]+@)?(?:[\p{L}\d_.-]+|\[[\da-f:.]+\])(?::\d*)?(?:[/?#](?:[^\s\p{Cc}%${}<>\\]|%[\da-f]{2})*)?$/iu;
+
+/** Returns null if the URL is unusable. Alertmanager would reject every alert that links to it. */
+function parseLinkUrl(text: string): string | null {
+  const url = parseUrl(text);
+  return typeof url === 'string' && linkUrlPattern.test(url) ? url : null;
 }
 
 function readRule(fields: Mapping, implicitTenant: string): AlertRule {

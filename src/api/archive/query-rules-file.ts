@@ -15,7 +15,7 @@ import { parseQuery } from '../../query/language/parse-query.ts';
 import type { LeafCondition } from '../../query/language/query.ts';
 import type { QueryRule } from '../../raft/types.ts';
 import { findKeepDays } from '../../store/log/keep-rules.ts';
-import { listQueryRedactionWarnings } from '../alerts/warnings/redaction-warnings.ts';
+import { listRedactionWarnings } from '../alerts/warnings/redaction-warnings.ts';
 import { canMatchAll, listLiterals } from '../alerts/warnings/satisfiability.ts';
 import { FieldError, Mapping, parseYamlFile } from '../yaml-file.ts';
 
@@ -136,7 +136,7 @@ function normalizeQuery(text: string, redaction: NodeConfig['redaction']): strin
   }
   if (!canMatchAll([traces.spans])) throw new Error('its conditions contradict each other: join them with `or`');
   if (/\$\{|\{\{/.test(text)) throw new Error('it contains a variable or template, which Quorate does not expand');
-  const [warning] = redaction === null ? [] : listQueryRedactionWarnings(traces, redaction);
+  const [warning] = redaction === null ? [] : listRedactionWarnings({ traces }, redaction, 'rule');
   if (warning !== undefined) throw new Error(warning);
   return formatQuery(query);
 }

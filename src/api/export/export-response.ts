@@ -8,77 +8,132 @@
 import { once } from 'node:events';
 import { PassThrough } from 'node:stream';
 import type { FastifyReply } from 'fastify';
-import { type ExportPartLine, type ExportResult, formatIncompleteLine } from '../../common/export-stream.ts';
-import { formatGapFields } from '../../common/gap-encoding.ts';
-import { describeGaps, type Gap, isPermanentGap, mergeGaps } from '../../common/gaps.ts';
+import { QuorateError } from '../../common/errors.ts';
+import {
+  exportFileTypes,
+  type ExportFormat,
+  type ExportPartLine,
+  formatIncompleteLine,
+  incompleteMarker,
+} from '../../common/export-stream.ts';
+import { formatCount } from '../../common/format.ts';
+import { formatGapHeaders } from '../../common/gap-encoding.ts';
+import { isPermanentGap } from '../../common/gaps.ts';
+import { limits } from '../../common/limits.ts';
+import { formatScopeHeaders, type ReportScope } from '../../common/report-scope.ts';
+import { formatWarningHeader } from '../../common/warning-header.ts';
+import type { Clock } from '../../platform/clock.ts';
+import type { TableColumn } from '../../query/export/table-encoder.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import { reauthorize } from '../auth/reauthorization.ts';
 import { unbufferedHeader } from '../http/compression.ts';
 import { asQuorateError, buildErrorBody } from '../http/error-responses.ts';
 import { createDisconnectError, ndjsonContentType } from '../http/streaming.ts';
-import { acceptsLines, superviseConnection } from '../query/long-query.ts';
-
-/** Runs one long query of an export. `read` is called again if a deletion makes its snapshot stale. */
-export type RunQuery = <Result>(read: (reads: TraceReadApi) => Promise<Result>) => Promise<Result>;
-
-export interface ExportPart {
-  /** Whole lines. */
-  readonly data: string;
-  readonly rows: number;
-  /** The share of the export that is done after this part. */
-  readonly fraction: number;
-  readonly gaps?: readonly Gap[];
-  /** Caveats that do not make the export incomplete. Repetitions are dropped. */
-  readonly warnings?: readonly string[];
-}
+import { markGaps } from '../query/gap-responses.ts';
+import { acceptsLines, runDespiteDeletions, superviseConnection } from '../query/long-query.ts';
+import { isBufferedExport } from './buffered-export.ts';
+import type { ExportPart, RunQuery } from './export-part.ts';
+import { ExportSummary } from './export-summary.ts';
 
 export interface ExportFile {
+  /** Without an extension. */
   readonly name: string;
-  readonly contentType: string;
-  /** Whether the client has asked for all stored spans, so that none is missing just because older ones have expired. */
-  readonly isUnbounded: boolean;
+  readonly format: ExportFormat;
+  readonly columns: readonly TableColumn[];
+  readonly scope: ReportScope;
+  /** False if the client has asked for all stored spans, so that none is missing just because it no longer exists. */
+  readonly hasStart: boolean;
   readonly listParts: (run: RunQuery) => AsyncIterable<ExportPart>;
 }
 
 /** Rejects if the export fails before its first bytes, so that the error has its usual status. */
-export async function sendExport(reply: FastifyReply, reads: TraceReadApi, file: ExportFile): Promise<FastifyReply> {
-  const response = new ExportResponse(reply, file);
+export async function sendExport(
+  reply: FastifyReply,
+  { reads, clock }: { readonly reads: TraceReadApi; readonly clock: Clock },
+  file: ExportFile,
+): Promise<FastifyReply> {
+  const summary = new ExportSummary(file.scope, file);
+  const response = new ExportResponse(reply, file, summary);
   const { authorizer, maxQueryMs } = reply.server.queryOptions;
-  const control = { timeoutMs: maxQueryMs, signal: response.signal, onProgress: () => response.keepAlive() };
+  const control = { timeoutMs: maxQueryMs, signal: response.signal };
   const run: RunQuery = async (read) => {
     await reauthorize(authorizer, reply.request);
-    return reads.runLong(control, read);
+    return runDespiteDeletions(reads, control, { read, getGaps: (result) => result?.gaps ?? [] });
   };
-  let gaps: readonly Gap[] = [];
-  const warnings = new Set<string>();
-  try {
+  async function* listTexts(): AsyncGenerator<string> {
     for await (const part of file.listParts(run)) {
-      gaps = mergeGaps(gaps, part.gaps ?? []);
-      for (const warning of part.warnings ?? []) warnings.add(warning);
-      await response.write(part);
+      response.signal.throwIfAborted();
+      if (file.format === 'xlsx') requireRoomInSheet(Math.max(part.minTotalRows ?? 0, summary.rows + (part.rows ?? 0)));
+      summary.add(part);
+      if ((part.data ?? '') !== '') yield part.data as string;
     }
-    const isComplete = gaps.every((gap) => file.isUnbounded && isPermanentGap(gap));
-    const allWarnings = [...new Set([...describeGaps(gaps, 'time range'), ...warnings])];
-    response.end({ isComplete, warnings: allWarnings, gaps: formatGapFields(gaps).gaps });
+  }
+  // One timer covers all queries, each of which can be too short to report progress.
+  const tick = (): void => {
+    cancelTimer = clock.after(limits.querySliceMs, tick);
+    response.keepAlive();
+  };
+  let cancelTimer = clock.after(limits.querySliceMs, tick);
+  try {
+    const chunks = file.format === 'xlsx' ? listSheetChunks(listTexts(), file, summary) : listTexts();
+    for await (const chunk of chunks) await response.write(chunk);
+    response.end();
   } catch (error) {
     response.fail(error);
+  } finally {
+    cancelTimer();
   }
   // A reply is a promise that resolves once the response has been sent.
   return reply;
 }
 
+function requireRoomInSheet(rows: number): void {
+  if (rows <= limits.spreadsheetRowsMax) return;
+  throw new QuorateError(
+    'too-large',
+    `the export has more than the ${formatCount(limits.spreadsheetRowsMax)} rows that a sheet holds: narrow the query or the time range, or export CSV`,
+    { limit: 'spreadsheetRowsMax' },
+  );
+}
+
+/** A spreadsheet that is not complete is still a valid file, whose last row is the marker. */
+async function* listSheetChunks(
+  texts: AsyncGenerator<string>,
+  { columns, scope }: ExportFile,
+  summary: ExportSummary,
+): AsyncGenerator<Uint8Array> {
+  // Loaded on demand, because the library would slow the start of every node.
+  const { writeSpreadsheet } = await import('./spreadsheet.ts');
+  const first = await texts.next();
+  const failures: unknown[] = [];
+  async function* listMarkedTexts(): AsyncGenerator<string> {
+    try {
+      if (first.done !== true) yield first.value;
+      yield* texts;
+    } catch (error) {
+      failures.push(error);
+    }
+    const { isComplete, warnings } = summary.result;
+    const reason = failures.length > 0 ? 'it failed before its end.' : warnings.join(' ');
+    if (failures.length > 0 || !isComplete) yield `${JSON.stringify([`${incompleteMarker} ${reason}`])}\n`;
+  }
+  yield* writeSpreadsheet(listMarkedTexts(), columns, scope.timeZone);
+  if (failures.length > 0) throw failures[0];
+}
+
 class ExportResponse {
   readonly #reply: FastifyReply;
   readonly #file: ExportFile;
+  readonly #summary: ExportSummary;
   readonly #isNdjson: boolean;
   readonly #stream = new PassThrough();
   readonly #controller = new AbortController();
-  #progress = { fraction: 0, rows: 0 };
   #hasStarted = false;
 
-  constructor(reply: FastifyReply, file: ExportFile) {
+  constructor(reply: FastifyReply, file: ExportFile, summary: ExportSummary) {
     this.#reply = reply;
     this.#file = file;
+    this.#summary = summary;
     this.#isNdjson = acceptsLines(reply);
     this.#audit('interrupted');
     const onClose = (): void => this.#controller.abort(createDisconnectError());
@@ -92,7 +147,7 @@ class ExportResponse {
 
   /** The audit record is written when the connection closes, which can happen at any time. */
   #audit(outcome: 'complete' | 'incomplete' | 'interrupted'): void {
-    this.#reply.request.outcome = { export: outcome, rows: this.#progress.rows };
+    this.#reply.request.outcome = { export: outcome, rows: this.#summary.rows };
   }
 
   keepAlive(): void {
@@ -101,22 +156,26 @@ class ExportResponse {
   }
 
   /** Resolves once the client can take more. */
-  async write({ data, rows, fraction }: ExportPart): Promise<void> {
+  async write(chunk: string | Uint8Array): Promise<void> {
     this.signal.throwIfAborted();
-    if (data === '') return;
-    // The figure is rounded, as that of a long query is.
-    this.#progress = { fraction: Math.min(0.99, Math.floor(100 * fraction) / 100), rows: this.#progress.rows + rows };
     this.#audit('interrupted');
-    if (this.#isNdjson) this.#sendPart({ data });
-    else this.#send(data);
+    if (!this.#isNdjson) this.#send(chunk);
+    else
+      this.#sendPart(typeof chunk === 'string' ? { data: chunk } : { base64: Buffer.from(chunk).toString('base64') });
     if (this.#stream.writableNeedDrain) await once(this.#stream, 'drain', { signal: this.signal });
   }
 
-  end(result: Omit<ExportResult, 'rows'>): void {
+  end(): void {
+    const { result, gaps } = this.#summary;
     this.#audit(result.isComplete ? 'complete' : 'incomplete');
-    if (this.#isNdjson) this.#sendLast(`${JSON.stringify({ rows: this.#progress.rows, ...result })}\n`);
-    else if (result.isComplete) this.#sendLast('');
-    else this.#abort(result.warnings.join(' '));
+    if (this.#isNdjson) return this.#sendLast(`${JSON.stringify(result)}\n`);
+    const { raw } = this.#reply;
+    if (raw.headersSent) raw.addTrailers({ ...formatGapHeaders(gaps, []), ...formatWarningHeader(result.warnings) });
+    else this.#setHeaders();
+    if (result.isComplete) return this.#sendLast('');
+    const reason = result.warnings.join(' ');
+    const code = gaps.every(isPermanentGap) ? 'expired' : 'unavailable';
+    this.#abort(new QuorateError(code, `the export is incomplete. ${reason}`), reason);
   }
 
   /** Throws the error if the response has not started. */
@@ -126,17 +185,28 @@ class ExportResponse {
     const { server, request } = this.#reply;
     const quorateError = asQuorateError(error, server.queryOptions.logger);
     if (this.#isNdjson) this.#sendLast(`${JSON.stringify(buildErrorBody(quorateError, request.span))}\n`);
-    else this.#abort(quorateError.message);
+    else this.#abort(quorateError, quorateError.message);
   }
 
-  #sendPart(part: Pick<ExportPartLine, 'data'>): void {
-    this.#send(`${JSON.stringify({ isPart: true, progress: this.#progress, ...part } satisfies ExportPartLine)}\n`);
+  #sendPart(part: Pick<ExportPartLine, 'data' | 'base64'>): void {
+    const { fraction, rows } = this.#summary;
+    this.#send(`${JSON.stringify({ isPart: true, progress: { fraction, rows }, ...part } satisfies ExportPartLine)}\n`);
   }
 
-  #send(text: string): void {
+  /** Reports what is known so far. */
+  #setHeaders(): void {
+    const { gaps, result } = this.#summary;
+    markGaps(this.#reply, gaps, []);
+    void this.#reply.headers({ ...formatScopeHeaders(result.scope), ...formatWarningHeader(result.warnings) });
+  }
+
+  #send(chunk: string | Uint8Array): void {
     if (!this.#hasStarted) {
-      const { name, contentType } = this.#file;
-      if (!this.#isNdjson) void this.#reply.header('content-disposition', `attachment; filename="${name}"`);
+      const { name, format } = this.#file;
+      const { extension, contentType } = exportFileTypes[format];
+      if (!this.#isNdjson)
+        void this.#reply.header('content-disposition', `attachment; filename="${name}.${extension}"`);
+      this.#setHeaders();
       // A compressor would hold back the progress, or the marker of an incomplete file.
       void this.#reply
         .type(this.#isNdjson ? ndjsonContentType : contentType)
@@ -144,7 +214,7 @@ class ExportResponse {
         .send(this.#stream);
     }
     this.#hasStarted = true;
-    this.#stream.write(text);
+    this.#stream.write(chunk);
   }
 
   #sendLast(text: string): void {
@@ -153,9 +223,11 @@ class ExportResponse {
   }
 
   /** Closes the connection after the marker, without the chunk that ends a response. */
-  #abort(reason: string): void {
+  #abort(error: QuorateError, reason: string): void {
     const { raw } = this.#reply;
-    this.#send(formatIncompleteLine(reason));
+    this.#send(this.#file.format === 'xlsx' ? '' : formatIncompleteLine(reason));
+    // Nothing has been sent, so the error can still be the response.
+    if (isBufferedExport(this.#reply)) return void this.#stream.on('error', () => undefined).destroy(error);
     // This listener precedes that of the pipe, which would end the response.
     this.#stream.prependOnceListener('end', () => raw.socket?.destroySoon());
     this.#stream.end();

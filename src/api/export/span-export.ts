@@ -5,75 +5,93 @@
  * Counts divide the time range into slices of about one page. They affect only the cost: the slices cover the whole
  * range whatever the counts are.
  */
+import { type Gap, hasGap, isArchivedGap, isPermanentGap } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { nsPerMs, nsPerSecond } from '../../common/units.ts';
-import { getKeyStartNs, readSpanPage, type SpanEncoding, type SpanPage } from '../../query/export/span-page.ts';
-import type { TraceCondition } from '../../query/language/query.ts';
-import { createMeasureGrid } from '../../query/measure/measure-plan.ts';
-import { getStepRange } from '../../query/scan/step-grid.ts';
+import { concatChunks, streamTracesJson } from '../../otlp/json/json-encode.ts';
+import type { Executor } from '../../platform/executor.ts';
+import { sumCounts } from '../../query/counts.ts';
+import { selectKeyColumns } from '../../query/export/column-reader.ts';
+import { createOtlpEncoding } from '../../query/export/otlp-encoding.ts';
+import { createRowEncoding } from '../../query/export/row-encoding.ts';
+import { type ExportedSpan, getKeyStartNs, readSpanPage, type SpanPage } from '../../query/export/span-page.ts';
+import type { TableEncoder } from '../../query/export/table-encoder.ts';
 import { intersectTimeRanges, type TimeRangeNs } from '../../query/time-range.ts';
-import type { Consistency } from '../../service/views/consistency.ts';
-import { measureSpans } from '../../service/measure-spans.ts';
-import { resolveMeasureSteps } from '../parameters/measure-steps.ts';
-import type { RunQuery } from './export-response.ts';
+import { describeAbsentName } from '../report/aggregate-report.ts';
+import type { ExportPart, RunQuery } from './export-part.ts';
+import { type CountedQuery, countSpans, type Slice } from './span-counts.ts';
 
-export interface SpanExportRequest {
-  readonly traces: TraceCondition;
+export interface SpanExportRequest extends CountedQuery {
   readonly time: TimeRangeNs;
-  readonly createEncoding: () => SpanEncoding;
-  readonly consistency: Consistency | null;
+  /** Null for OTLP. */
+  readonly encoder: TableEncoder | null;
   readonly nowMs: number;
-  readonly includesArchive: boolean;
+  readonly executor: Pick<Executor, 'run'>;
 }
 
-interface Slice extends TimeRangeNs {
-  /** An estimate of its spans. */
-  readonly count: number;
-}
+const copiesWarning = 'Some spans were sent several times with different contents. The export has each version.';
+const minSliceMs = 1_000;
 
-export async function* listSpanPages(
-  run: RunQuery,
-  request: SpanExportRequest,
-): AsyncGenerator<SpanPage & { readonly fraction: number }> {
-  const { time, nowMs } = request;
-  // Few spans lie in the future, so an open end is not divided.
-  const past = intersectTimeRanges(time, { fromNs: 0n, toNs: BigInt(Math.floor(nowMs)) * nsPerMs });
-  const steps = past.fromNs < past.toNs ? await countSteps(run, request, past) : [];
-  // Only a count is refused by a gateway that cannot read the archive.
-  if (steps.length === 0 && request.includesArchive)
-    await countSteps(run, request, { ...time, toNs: time.fromNs + 1n });
-  const restFromNs = steps.length === 0 ? time.fromNs : past.toNs + 1n;
-  if (restFromNs <= time.toNs) steps.push({ fromNs: restFromNs, toNs: time.toNs, count: 0 });
-  const totalCount = Math.max(
-    1,
-    steps.reduce((sum, { count }) => sum + count, 0),
-  );
+export async function* listSpanParts(run: RunQuery, request: SpanExportRequest): AsyncGenerator<ExportPart> {
+  const { encoder, executor } = request;
+  const { steps, gaps, minTotal } = await planSlices(run, request);
+  yield { gaps, minTotalRows: minTotal };
+  const totalCount = Math.max(1, sumCounts(steps.map(({ count }) => count)));
+  const emptyColumns = new Set(selectKeyColumns(encoder?.columns.map(({ name }) => name) ?? []));
+  // The header follows the first page, so that an invalid query fails before the response starts.
+  let header = encoder?.encodeHeader() ?? '';
   let doneCount = 0;
+  let hasSpans = false;
+  let hasExpired = false;
   for await (const slice of listSlices(run, request, steps)) {
     let sliceCount = 0;
     for await (const page of readSlice(run, request, slice)) {
       sliceCount += page.spans.length;
-      yield { ...page, fraction: (doneCount + Math.min(sliceCount, slice.count)) / totalCount };
+      hasSpans ||= page.spans.length > 0;
+      hasExpired ||= hasGap(page.gaps, 'expired');
+      for (const name of page.filledColumns ?? []) emptyColumns.delete(name);
+      const fraction = (doneCount + Math.min(sliceCount, slice.count)) / totalCount;
+      const warnings = page.copyCount > 0 ? [copiesWarning, ...page.warnings] : page.warnings;
+      yield { data: header, fraction, gaps: page.gaps, warnings };
+      header = '';
+      for (const spans of splitPage(page.spans)) {
+        const content = Buffer.concat(spans.map((span) => span.content));
+        const data = encoder === null ? await executor.run(encodeJsonLine(content)) : content.toString();
+        yield { data, rows: sumCounts(spans.map(({ rows }) => rows)), notes: spans.flatMap(({ notes = [] }) => notes) };
+      }
     }
     doneCount += slice.count;
   }
+  // A gateway's pages do not show whether the spans that have expired meanwhile are in an archive.
+  if (hasExpired && gaps.length === 0) yield { gaps: (await planSlices(run, request)).gaps.filter(isArchivedGap) };
+  if (hasSpans) yield { warnings: Array.from(emptyColumns, (name) => describeAbsentName('column', name)) };
 }
 
-/** Counts the whole query, because each slice repeats its join. A join with few results then needs only one slice. */
-async function countSteps(
+/**
+ * Counts the whole query, because each slice repeats its join. A join with few results then needs only one slice. The
+ * gaps are those of the whole range, so the response can report them in its headers.
+ */
+async function planSlices(
   run: RunQuery,
-  { traces, consistency, includesArchive }: SpanExportRequest,
-  time: TimeRangeNs,
-): Promise<Slice[]> {
-  const steps = { time, ...resolveMeasureSteps(1_000, time, null) };
-  const { result } = await run((reads) =>
-    measureSpans(reads, consistency, { traces, includesArchive, measures: [{ kind: 'count' }], ...steps }),
-  );
-  const grid = createMeasureGrid(steps);
-  return Array.from({ length: grid.count }, (_, step) => ({
-    ...getStepRange(grid, step),
-    count: Number(result.total.series?.[0]?.[step] ?? 0),
-  }));
+  request: SpanExportRequest,
+): Promise<{ readonly steps: readonly Slice[]; readonly gaps: readonly Gap[]; readonly minTotal: number }> {
+  const { time } = request;
+  const nowNs = BigInt(Math.floor(request.nowMs)) * nsPerMs;
+  // Few spans lie in the future, so an open end must not lengthen the steps of the past.
+  const ranges =
+    time.fromNs < nowNs && nowNs + 1n < time.toNs
+      ? [
+          { ...time, toNs: nowNs },
+          { ...time, fromNs: nowNs + 1n },
+        ]
+      : [time];
+  const counts = [];
+  for (const range of ranges) counts.push(await countSpans(run, request, range, minSliceMs));
+  return {
+    steps: counts.flatMap(({ slices }) => slices),
+    gaps: counts.flatMap(({ gaps }) => gaps.filter(isPermanentGap)),
+    minTotal: sumCounts(counts.map(({ minTotal }) => minTotal)),
+  };
 }
 
 /** Combines small steps, and divides large ones. */
@@ -86,11 +104,12 @@ async function* listSlices(run: RunQuery, request: SpanExportRequest, steps: rea
   }
   for (const { count, ...time } of slices)
     if (count <= limits.exportSliceSpans || time.toNs - time.fromNs <= nsPerSecond) yield { count, ...time };
-    else yield* listSlices(run, request, await countSteps(run, request, time));
+    else yield* listSlices(run, request, (await countSpans(run, request, time, minSliceMs)).slices);
 }
 
 async function* readSlice(run: RunQuery, request: SpanExportRequest, slice: TimeRangeNs): AsyncGenerator<SpanPage> {
-  const { createEncoding, consistency, includesArchive } = request;
+  const { traces, encoder, consistency, includesArchive } = request;
+  const createEncoding = () => (encoder === null ? createOtlpEncoding(traces) : createRowEncoding(traces, encoder));
   let after: string | null = null;
   for (let fromNs = slice.fromNs, lengthNs = slice.toNs - fromNs + 1n; fromNs <= slice.toNs;) {
     const time = intersectTimeRanges(slice, { fromNs, toNs: fromNs + lengthNs });
@@ -115,4 +134,16 @@ async function* readSlice(run: RunQuery, request: SpanExportRequest, slice: Time
       lengthNs *= page.spans.length === 0 ? 16n : 2n;
     }
   }
+}
+
+function* splitPage(spans: readonly ExportedSpan[]): Generator<readonly ExportedSpan[]> {
+  for (let start = 0, end = 0; start < spans.length; start = end) {
+    for (let bytes = 0; end < spans.length && bytes < limits.jsonChunkBytes; end += 1)
+      bytes += (spans[end] as ExportedSpan).content.length;
+    yield spans.slice(start, end);
+  }
+}
+
+function* encodeJsonLine(traces: Uint8Array): Generator<void, string, void> {
+  return `${yield* concatChunks(streamTracesJson(traces, { includesProvenance: true }))}\n`;
 }

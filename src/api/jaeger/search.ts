@@ -5,7 +5,7 @@ import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import type { Attributes, AttributeValue, DecodedSpan } from '../../otlp/read-trace.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { formatAttributeValue, formatValueAsJson } from '../../otlp/format-value.ts';
-import { everySpan, type SpanCondition } from '../../query/language/query.ts';
+import { everySpan, type SpanCondition, type TraceCondition } from '../../query/language/query.ts';
 import { spanKinds } from '../../query/language/keywords.ts';
 import { decodeStoredSpan } from '../../query/traceql/span-decoder.ts';
 import type { RankedSummary } from '../../query/search/search.ts';
@@ -50,7 +50,7 @@ export async function findJaegerTraces(
   const orphanCounts = new Map<string, number>();
   const result = await searchUnpaged(
     searches,
-    { traces: { kind: 'some', spans: buildCondition(criteria) }, time, limit },
+    { traces: buildJaegerCondition(criteria), time, limit },
     function* (traceId, spans) {
       orphanCounts.set(traceId, yield* countOrphans(spans));
     },
@@ -73,6 +73,11 @@ function* countOrphans(spans: readonly SpanSlice[]): Generator<void, number, voi
   }
   return parentKeys.filter((parentKey) => !spanKeys.has(parentKey)).length;
 }
+
+export const buildJaegerCondition = (criteria: Omit<JaegerSearch, 'time' | 'limit'>): TraceCondition => ({
+  kind: 'some',
+  spans: buildCondition(criteria),
+});
 
 function buildCondition(criteria: Omit<JaegerSearch, 'time' | 'limit'>): SpanCondition {
   const { isV1, service, operation, minDurationNs, maxDurationNs, tags } = criteria;

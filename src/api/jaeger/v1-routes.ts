@@ -2,6 +2,7 @@
  * Jaeger's v1 HTTP API, used by older Jaeger UIs and by Grafana's Jaeger data source (docs/integrations.md). Every
  * response has the same five fields. Error responses repeat the status code in the body.
  */
+import { setTranslatedQueryWarnings } from '../query/translated-warnings.ts';
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { hasGap } from '../../common/gaps.ts';
@@ -25,20 +26,23 @@ import {
   getStringMapParameter,
 } from '../parameters/parameters.ts';
 import { jaegerMonitorRoutes } from './monitor-routes.ts';
-import { findJaegerTraces, type JaegerSearch } from './search.ts';
+import { buildJaegerCondition, findJaegerTraces, type JaegerSearch } from './search.ts';
 import { JaegerListings } from './listings.ts';
 import { parseJaegerTraceId } from './trace-id.ts';
 import { buildV1Body, type V1ResponseOptions, encodeV1Traces } from './v1-response.ts';
 import { markGaps } from '../query/gap-responses.ts';
 
-type Options = Pick<ApiOptions, 'clock' | 'json' | 'logger'> & QueryDeps;
+type Options = Pick<ApiOptions, 'checkQuery' | 'clock' | 'json' | 'logger'> & QueryDeps;
 
 const defaultLimit = 100;
 const defaultLookbackMs = 2 * dayMs;
 const defaultDependenciesLookbackMs = dayMs;
 const truncationWarning = 'search timed out, so the results may be incomplete: narrow the time range';
 
-export async function jaegerV1Routes(server: FastifyInstance, { store, clock, json, logger }: Options): Promise<void> {
+export async function jaegerV1Routes(
+  server: FastifyInstance,
+  { store, checkQuery, clock, json, logger }: Options,
+): Promise<void> {
   server.setErrorHandler(
     createErrorHandler(logger, (message, httpStatus) => buildV1Body(null, [{ code: httpStatus, msg: message }])),
   );
@@ -99,8 +103,9 @@ export async function jaegerV1Routes(server: FastifyInstance, { store, clock, js
     const options = parseResponseOptions(query);
     const reads = store.getScopedReadApi(principal);
     const traceIds = getRepeatedParameter(query, 'traceID').map(parseJaegerTraceId);
-    const result =
-      traceIds.length > 0 ? null : await findJaegerTraces(reads.searches, parseSearch(query, clock.nowMs()));
+    const search = traceIds.length > 0 ? null : parseSearch(query, clock.nowMs());
+    if (search !== null) await setTranslatedQueryWarnings(reply, checkQuery, { traces: buildJaegerCondition(search) });
+    const result = search === null ? null : await findJaegerTraces(reads.searches, search);
     if (result !== null) setReadHeaders(reply, store.id, result);
     const traces = result === null ? openTraces(reads, traceIds, null, 'open') : openFoundTraces(reads, result);
     const warning = hasGap(result?.gaps ?? [], 'not-searched') ? truncationWarning : null;

@@ -2,6 +2,7 @@
  * Jaeger's v3 HTTP API, used by the Jaeger UI since 2.15 (docs/integrations.md). Traces are returned as OTLP JSON. The
  * UI still fetches a single trace from the v1 API.
  */
+import { setTranslatedQueryWarnings } from '../query/translated-warnings.ts';
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { OtlpJsonEncoder } from '../../otlp/json/json-encode.ts';
@@ -22,7 +23,7 @@ import {
   getStringParameter,
   getStringMapParameter,
 } from '../parameters/parameters.ts';
-import { findJaegerTraces, type JaegerSearch } from './search.ts';
+import { buildJaegerCondition, findJaegerTraces, type JaegerSearch } from './search.ts';
 import { JaegerListings } from './listings.ts';
 import { splitSharedSpanIds } from './shared-span-ids.ts';
 import { toJaegerSummaryJson } from './summaries.ts';
@@ -30,11 +31,14 @@ import { padBase64Id, parseJaegerTraceId } from './trace-id.ts';
 import { warningsAttribute } from './v1-trace.ts';
 import { markGaps } from '../query/gap-responses.ts';
 
-type Options = Pick<ApiOptions, 'clock' | 'json' | 'logger'> & QueryDeps;
+type Options = Pick<ApiOptions, 'checkQuery' | 'clock' | 'json' | 'logger'> & QueryDeps;
 
 const defaultSearchDepth = 100;
 
-export async function jaegerV3Routes(server: FastifyInstance, { store, clock, json, logger }: Options): Promise<void> {
+export async function jaegerV3Routes(
+  server: FastifyInstance,
+  { store, checkQuery, clock, json, logger }: Options,
+): Promise<void> {
   server.setErrorHandler(
     createErrorHandler(logger, (message, httpStatus) => ({ error: { httpCode: httpStatus, message } })),
   );
@@ -58,7 +62,9 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
 
   server.get<CompatibilityRequest>('/trace-summaries', readRoute, async ({ query, principal }, reply) => {
     const { searches } = store.getScopedReadApi(principal);
-    const result = await findJaegerTraces(searches, parseSearch(normalizeParameters(query)));
+    const search = parseSearch(normalizeParameters(query));
+    await setTranslatedQueryWarnings(reply, checkQuery, { traces: buildJaegerCondition(search) });
+    const result = await findJaegerTraces(searches, search);
     setReadHeaders(reply, store.id, result);
     return { summaries: result.traces.map(toJaegerSummaryJson) };
   });
@@ -67,7 +73,9 @@ export async function jaegerV3Routes(server: FastifyInstance, { store, clock, js
     const parameters = normalizeParameters(query);
     const isRaw = getBooleanParameter(parameters, 'rawTraces');
     const reads = store.getScopedReadApi(principal);
-    const result = await findJaegerTraces(reads.searches, parseSearch(parameters));
+    const search = parseSearch(parameters);
+    await setTranslatedQueryWarnings(reply, checkQuery, { traces: buildJaegerCondition(search) });
+    const result = await findJaegerTraces(reads.searches, search);
     setReadHeaders(reply, store.id, result);
     return sendTraces(reply, openFoundTraces(reads, result), isRaw);
   });

@@ -13,10 +13,11 @@ import { pluralize } from '../../common/format.ts';
 import { measureSyntax } from '../../common/measures.ts';
 import { formatZonedIsoTime } from '../../common/time-zone.ts';
 import { nsPerMs } from '../../common/units.ts';
-import { measureSpans } from '../../service/measure-spans.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import { noPrices } from '../prices/prices.ts';
-import { resolveMeasureRequest } from '../query/aggregate-routes.ts';
+import { runAggregateReport } from '../report/aggregate-report.ts';
+import { resolveMeasureReport } from '../report/report-request.ts';
+import type { QueryInputs } from '../alerts/warnings/rule-inputs.ts';
 import { bindParameters } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import { parseLast } from './lookback.ts';
@@ -30,6 +31,7 @@ export function addAggregateTool(
   addTool: AddTool,
   reads: TraceReadApi,
   { clock, prices = noPrices }: Pick<McpOptions, 'clock' | 'prices'>,
+  checkQuery: (inputs: QueryInputs) => Promise<readonly string[]>,
 ): void {
   addTool(
     'aggregate_spans',
@@ -56,8 +58,18 @@ export function addAggregateTool(
       if ([last, q.lastMs, rest.range, rest.from].filter((start) => (start ?? '') !== '').length > 1)
         throw badRequest('Specify only one of last, range, from, and last: in the query.');
       const lastMs = last === undefined ? q.lastMs : parseLast(last);
-      const request = resolveMeasureRequest({ ...parameters, q: { ...q, lastMs } }, nowMs);
-      const { result } = await measureSpans(reads, null, { ...request, estimateCost: prices.computeCost.bind(prices) });
+      const input = { query: { ...parameters, q: { ...q, lastMs } }, raw: rawParameters, nowMs };
+      const report = resolveMeasureReport(input, 'chart');
+      const request = { ...report.request, estimateCost: prices.computeCost.bind(prices) };
+      const warnings = [
+        ...report.warnings,
+        ...(await checkQuery({ traces: q.traces, measures: request.measures, keys: parameters.by })),
+      ];
+      const { result } = await runAggregateReport({ reads, clientReads: reads }, null, {
+        ...report,
+        request,
+        warnings,
+      });
       const text =
         format === 'json' ? JSON.stringify(result) : formatText(result, format, Number(request.time.fromNs / nsPerMs));
       if (text.length <= maxResultLength) return text;
@@ -82,7 +94,8 @@ function formatText(result: AggregateResponse, format: 'table' | 'csv', fromMs: 
           .split('\r\n')
           .slice(0, -1)
       : formatAggregateRows({ ...result, groups }, formatTime).map((row) => row.map(escapeCell).join(' | '));
-  const summary = `Measured ${pluralize(result.total.spans, 'span')} from ${formatTime(fromMs)} to ${formatTime(result.toMs)}.`;
+  const steps = result.scope?.step == null ? '' : `, in steps of ${result.scope.step}`;
+  const summary = `Measured ${pluralize(result.total.spans, 'span')} from ${formatTime(fromMs)} to ${formatTime(result.toMs)}${steps}.`;
   return [...lines, '', summary, ...listAggregateNotes(result, formatTime)].join('\n');
 }
 

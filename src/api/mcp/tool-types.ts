@@ -5,7 +5,8 @@ import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import type { TraceSpanReader, SpanReaderFactory } from '../query/span-reader.ts';
 
-export interface McpOptions extends Pick<ApiOptions, 'clock' | 'executor' | 'logger' | 'prices'>, QueryDeps {
+export interface McpOptions
+  extends Pick<ApiOptions, 'checkQuery' | 'clock' | 'executor' | 'logger' | 'prices'>, QueryDeps {
   readonly readerFactory: SpanReaderFactory;
 }
 

@@ -102,7 +102,11 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
       };
       try {
         const text = await handler(args, reader, noteGaps);
-        return toTextResult([text, ...describeGaps(gaps, 'time range')].join('\n'));
+        const { query } = args as { readonly query?: unknown };
+        // An aggregation reports them itself, together with those of its measures and keys.
+        const needsCheck = typeof query === 'string' && !('measures' in shape);
+        const warnings = needsCheck ? await options.checkQuery(parseQueryParameter(query), access) : [];
+        return toTextResult([text, ...describeGaps(gaps, 'time range'), ...warnings].join('\n'));
       } catch (error) {
         const { message, details: errorDetails } = asQuorateError(error, logger);
         const { suggestion } = (errorDetails ?? {}) as { readonly suggestion?: string | null };
@@ -338,7 +342,7 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
     },
   );
 
-  addAggregateTool(addTool, reads, options);
+  addAggregateTool(addTool, reads, options, (inputs) => options.checkQuery(inputs, access));
 
   const loadTrace = async (id: string, reader: TraceSpanReader): Promise<LoadedTrace> => {
     const traceId = parseTraceId(id);

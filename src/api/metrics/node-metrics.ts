@@ -173,6 +173,18 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, metric
       () => (cluster.status.clockAlarm === null ? 0 : 1),
     ],
   });
+  metrics.registerLabeledGauge(
+    'rule',
+    'quorate_archive_rule_ineffective',
+    '1 if a rule of --archive-rules cannot match, or matched no trace in the last archived day. The label is TENANT/NAME. Run `quorate archive` for details.',
+    () => {
+      const values: Record<string, number> = {};
+      // An edited rule applies in both versions until the change is confirmed.
+      for (const { tenant, name, warnings = [] } of archive.status?.queryRules ?? [])
+        values[`${tenant}/${name}`] ||= Number(warnings.length > 0);
+      return values;
+    },
+  );
   const createCollectorByMember = (read: (member: MemberStatus) => number | null) => () =>
     Object.fromEntries(cluster.status.members.map((member) => [member.id, read(member)]));
   metrics.registerLabeledGauge(

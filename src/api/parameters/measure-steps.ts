@@ -18,6 +18,16 @@ export type RequestedStep = number | 'auto' | CalendarStep;
 
 type MeasureSteps = Pick<MeasureQuery, 'stepMs' | 'zonedSteps'>;
 
+export interface StepBounds {
+  readonly maxSteps: number;
+  /** A fixed step is rounded up to a multiple of this. */
+  readonly unitMs: number;
+}
+
+export const chartStepBounds: StepBounds = { maxSteps, unitMs: 1_000 };
+/** Each start of a calendar step takes several slow conversions. This covers every day from 1970 to 2037. */
+const maxCalendarSteps = 25_000;
+
 /** Returns null if the value is absent or empty. Throws `bad-request`. */
 export function parseMeasureStep(value: unknown): RequestedStep | null {
   if (value === undefined || value === '') return null;
@@ -26,11 +36,17 @@ export function parseMeasureStep(value: unknown): RequestedStep | null {
 }
 
 /** Without a zone, days and weeks have a fixed length, and months are those of UTC. */
-export function resolveMeasureSteps(step: RequestedStep, time: TimeRangeNs, timeZone: string | null): MeasureSteps {
+export function resolveMeasureSteps(
+  step: RequestedStep,
+  time: TimeRangeNs,
+  timeZone: string | null,
+  bounds = chartStepBounds,
+): MeasureSteps {
   const rangeMs = Math.max(1, Number((time.toNs + 1n - time.fromNs) / nsPerMs));
   const [fromMs, toMs] = [Number(time.fromNs / nsPerMs), Number(time.toNs / nsPerMs) + 1];
   if (typeof step === 'object' && (timeZone !== null || step.unit === 'mo')) {
-    const count = Math.max(step.count, Math.ceil(rangeMs / maxSteps / getNominalStepMs({ ...step, count: 1 })));
+    const maxCount = Math.min(bounds.maxSteps, maxCalendarSteps);
+    const count = Math.max(step.count, Math.ceil(rangeMs / maxCount / getNominalStepMs({ ...step, count: 1 })));
     const [zone, fitted] = [timeZone ?? 'UTC', { ...step, count }];
     const startsMs = listCalendarStarts(zone, fitted, fromMs, toMs);
     return toMeasureSteps(time, getNominalStepMs(fitted), {
@@ -39,11 +55,11 @@ export function resolveMeasureSteps(step: RequestedStep, time: TimeRangeNs, time
       startsMs,
     });
   }
-  const stepMs = chooseStepMs(typeof step === 'object' ? getNominalStepMs(step) : step, rangeMs);
+  const stepMs = chooseStepMs(typeof step === 'object' ? getNominalStepMs(step) : step, rangeMs, bounds);
   if (timeZone === null || stepMs % hourMs !== 0) return { stepMs };
   // A client that asks for `24h` gets that length, but a length that the server chooses is a number of days.
   if (stepMs % dayMs === 0 && stepMs !== step)
-    return resolveMeasureSteps({ unit: 'd', count: stepMs / dayMs }, time, timeZone);
+    return resolveMeasureSteps({ unit: 'd', count: stepMs / dayMs }, time, timeZone, bounds);
   // The hours of a zone such as Asia/Kolkata do not start with those of UTC.
   const originMs = fromMs - ((toWallMs(timeZone, fromMs) + dayMs) % hourMs);
   const startsMs = Array.from({ length: Math.ceil((toMs - originMs) / stepMs) }, (_, i) => originMs + i * stepMs);
@@ -66,9 +82,9 @@ const roundStepUp = (ms: number): number =>
   roundStepsMs.find((stepMs) => stepMs >= ms) ?? dayMs * Math.ceil(ms / dayMs);
 
 /** It is idempotent, so the cells of a gateway use the step that the gateway has chosen. */
-function chooseStepMs(step: number | 'auto', rangeMs: number): number {
+function chooseStepMs(step: number | 'auto', rangeMs: number, bounds: StepBounds): number {
   if (step === 'auto') return roundStepUp(rangeMs / maxAutoSteps);
   // The upper bound keeps the arithmetic on absurd steps exact.
-  const stepMs = Math.min(1_000 * Math.ceil(step / 1_000), 1e6 * dayMs);
-  return stepMs * maxSteps >= rangeMs ? stepMs : roundStepUp(rangeMs / maxSteps);
+  const stepMs = Math.min(bounds.unitMs * Math.ceil(step / bounds.unitMs), 1e6 * dayMs);
+  return stepMs * bounds.maxSteps >= rangeMs ? stepMs : roundStepUp(rangeMs / bounds.maxSteps);
 }

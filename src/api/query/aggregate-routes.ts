@@ -1,19 +1,12 @@
 /** `GET /api/v1/aggregate`: any measures of the matching spans, by group and over time (docs/explore.md). */
 import type { FastifyInstance } from 'fastify';
-import { badRequest } from '../../common/errors.ts';
-import { formatMeasure, parseMeasure, type SpanMeasure } from '../../common/measures.ts';
-import { nsPerMs } from '../../common/units.ts';
-import { computeMaxSeries } from '../../query/counts.ts';
-import { buildDurationCondition, narrowQuery } from '../../query/language/query-rewrites.ts';
-import type { MeasureRequest } from '../../query/measure/group-ranking.ts';
 import { encodeTable } from '../../query/measure/table-encoding.ts';
-import { measureSpans } from '../../service/measure-spans.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
-import { resolveMeasureSteps } from '../parameters/measure-steps.ts';
-import { expandNamedRange, resolveAggregationRange } from '../parameters/time-range.ts';
 import { noPrices } from '../prices/prices.ts';
+import { runAggregateReport } from '../report/aggregate-report.ts';
+import { resolveMeasureReport } from '../report/report-request.ts';
 import { routes } from '../v1/routes.ts';
-import { createRouter, type QueryParameters } from '../v1/route.ts';
+import { createRouter } from '../v1/route.ts';
 import { encodeCellTabulation } from './cell-tabulation.ts';
 import { setReadHeaders } from './freshness.ts';
 import { acceptsLines, serveLongQuery } from './long-query.ts';
@@ -23,12 +16,18 @@ export async function aggregateRoutes(
   { store, clock, executor, prices = noPrices }: Pick<ApiOptions, 'clock' | 'executor' | 'prices'> & QueryDeps,
 ): Promise<void> {
   const serve = createRouter(server, clock);
-  serve(routes.aggregateSpans, async ({ query, nowMs, principal }, reply) => {
-    const request = { ...resolveMeasureRequest(query, nowMs), estimateCost: prices.computeCost.bind(prices) };
+  serve(routes.aggregateSpans, async ({ query, nowMs, principal, request: { query: raw, queryWarnings } }, reply) => {
+    const { scope, warnings, ...report } = resolveMeasureReport({ query, raw, nowMs }, 'chart');
+    const clientReads = store.getScopedReadApi(principal);
+    const request = { ...report.request, estimateCost: prices.computeCost.bind(prices) };
     const timeoutMs = query.timeout ?? (acceptsLines(reply) || query.archive ? Infinity : null);
-    return serveLongQuery(reply, store.getScopedReadApi(principal), timeoutMs, async (reads, headers) => {
+    return serveLongQuery(reply, clientReads, timeoutMs, async (reads, headers) => {
       if (!query.mergeable) {
-        const { result, ...freshness } = await measureSpans(reads, query.consistency, request);
+        const { result, ...freshness } = await runAggregateReport({ reads, clientReads }, query.consistency, {
+          request,
+          scope,
+          warnings: [...warnings, ...(queryWarnings ?? [])],
+        });
         setReadHeaders(headers, store.id, freshness);
         return result;
       }
@@ -46,50 +45,12 @@ export async function aggregateRoutes(
       const table = await executor
         .run(encodeTable(result.table, query.maxStateBytes))
         .finally(() => result.table.release());
-      return encodeCellTabulation({ ...result, table, stepStartsMs: request.zonedSteps?.startsMs });
+      return encodeCellTabulation({
+        ...result,
+        table,
+        stepStartsMs: request.zonedSteps?.startsMs,
+        reportsArchivedGap: true,
+      });
     });
   });
-}
-
-/** Throws `bad-request`. */
-export function resolveMeasureRequest(
-  query: QueryParameters<typeof routes.exportGroups> &
-    Pick<QueryParameters<typeof routes.aggregateSpans>, 'heatmap' | 'limit' | 'toInclusive'>,
-  nowMs: number,
-): MeasureRequest {
-  const { q, by, measure, order, step, toInclusive } = query;
-  const { from, to } = expandNamedRange(query, nowMs);
-  const durations = buildDurationCondition({ exclusiveMinNs: query.over, inclusiveMaxNs: query.upTo });
-  // Other routes end a minute from now by default, which would lower the rates.
-  const time = resolveAggregationRange(
-    { from, to: to ?? BigInt(Math.floor(nowMs)) * nsPerMs, toInclusive },
-    nowMs,
-    q.lastMs,
-  );
-  const rangeMs = Math.max(1, Number((time.toNs + 1n - time.fromNs) / nsPerMs));
-  const measures: readonly SpanMeasure[] = measure.length === 0 ? [{ kind: 'count' }] : measure;
-  const { stepMs = null, zonedSteps } = step === null ? {} : resolveMeasureSteps(step, time, query.timeZone);
-  const isMonthly = typeof step === 'object' && step?.unit === 'mo';
-  return {
-    traces: durations === null ? q.traces : narrowQuery(q.traces, durations),
-    time,
-    includesArchive: query.archive,
-    measures,
-    by,
-    stepMs,
-    ...(zonedSteps && { zonedSteps }),
-    timeZone: query.timeZone ?? (isMonthly ? 'UTC' : undefined),
-    heatmap: query.heatmap || null,
-    sortPosition: query.sort ? findSortPosition(query.sort, measures) : 0,
-    order,
-    isEstimate: query.estimate,
-    limit: Math.min(query.limit, computeMaxSeries(measures.length * Math.ceil(rangeMs / (stepMs ?? rangeMs)))),
-  };
-}
-
-function findSortPosition(sort: string, measures: readonly SpanMeasure[]): number {
-  const names = measures.map(formatMeasure);
-  const position = names.indexOf(formatMeasure(parseMeasure(sort)));
-  if (position >= 0) return position;
-  throw badRequest(`sort must be one of the requested measures: ${names.join(', ')}`);
 }

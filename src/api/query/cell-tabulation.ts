@@ -8,6 +8,8 @@ export interface CellTabulation extends Omit<RetainedTabulation, 'table'> {
   readonly table: EncodedMeasureTable;
   /** Present if the steps depend on the time zone, which release 1.0.0 ignores. */
   readonly stepStartsMs?: readonly number[] | undefined;
+  /** Absent up to release 1.1.0. */
+  readonly reportsArchivedGap?: true;
 }
 
 const packr = new Packr({ useRecords: false });

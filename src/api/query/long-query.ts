@@ -6,7 +6,7 @@ import { PassThrough } from 'node:stream';
 import type { FastifyReply } from 'fastify';
 import { badRequest } from '../../common/errors.ts';
 import { formatGapFields, parseGapHeaders } from '../../common/gap-encoding.ts';
-import { selectGaps } from '../../common/gaps.ts';
+import { type Gap, selectGaps } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { isStaleSnapshotError, type QueryControl } from '../../service/views/long-query.ts';
 import type { LongQueryRunner } from '../../service/trace-store.ts';
@@ -68,20 +68,15 @@ export async function serveLongQuery<Reads extends LongQueryRunner<Reads>>(
       if (!stream.writableNeedDrain) stream.write(formatLine(line));
     },
   };
-  // A short query is not restarted, so a series of deletions cannot keep it from finishing.
-  const retryAsShortQuery = async (error: unknown): Promise<QueryResponse> => {
-    if (!isStaleSnapshotError(error) || control.snapshotIndex !== undefined) throw error;
-    state.snapshotHeaders = {};
-    const response = await collectResponse((headers) => handle(reads, headers));
-    if (selectGaps(parseGapHeaders(response.headers), 'not-searched').some(({ reason }) => reason === 'time'))
-      throw error;
-    return response;
-  };
   raw.once('close', () => controller.abort(createDisconnectError()));
   try {
-    const response = await reads
-      .runLong(control, (long) => collectResponse((headers) => handle(long, headers)))
-      .catch(retryAsShortQuery);
+    const response = await runDespiteDeletions(reads, control, {
+      read: (attempt) => {
+        if (attempt === reads) state.snapshotHeaders = {};
+        return collectResponse((headers) => handle(attempt, headers));
+      },
+      getGaps: ({ headers }) => parseGapHeaders(headers),
+    });
     if (cellQuery !== null) Object.assign(response.headers, state.snapshotHeaders);
     const { headers, body } = streamType === ndjsonContentType ? toFinalLine(response) : response;
     if (!state.isStreaming) return await send(reply, { headers, body });
@@ -92,6 +87,30 @@ export async function serveLongQuery<Reads extends LongQueryRunner<Reads>>(
     stream.end(formatLine(buildErrorBody(asQuorateError(error, logger), request.span)));
   }
   return reply;
+}
+
+export interface RepeatableRead<Reads, Result> {
+  readonly read: (reads: Reads) => Promise<Result>;
+  readonly getGaps: (result: Result) => readonly Gap[];
+}
+
+/**
+ * Runs a long query. If deletions keep restarting it, runs it as a short one, which they do not restart. That result
+ * counts only if it has not timed out.
+ */
+export async function runDespiteDeletions<Reads extends LongQueryRunner<Reads>, Result>(
+  reads: Reads,
+  control: QueryControl,
+  { read, getGaps }: RepeatableRead<Reads, Result>,
+): Promise<Result> {
+  try {
+    return await reads.runLong(control, read);
+  } catch (error) {
+    if (!isStaleSnapshotError(error) || control.snapshotIndex !== undefined) throw error;
+    const result = await read(reads);
+    if (selectGaps(getGaps(result), 'not-searched').some(({ reason }) => reason === 'time')) throw error;
+    return result;
+  }
 }
 
 /** Call this after each slice. It aborts the query if its client has left, or has lost its permissions. */

@@ -60,7 +60,7 @@ export async function searchRoutes(
         : findOrderedTraces(order, search, reads, consistency));
       setReadHeaders(headers, store.id, freshness);
       markPageGaps(headers, end);
-      return { traces: traces.map(formatTrace), ...toPageEnd(end, freshness.gaps) };
+      return { traces: traces.map(formatTrace), ...toPageEnd(end, freshness.gaps, reply) };
     };
     if (query.timeout !== null || cellQueryHeader in request.headers)
       return serveLongQuery(reply, scopedReads, query.timeout, readPage);
@@ -112,17 +112,20 @@ function sendLines(
     void results.return({ next: null, searchedToNs: null, isTruncated: true, gaps: [] }).catch(() => undefined);
   if (search.archive === undefined) onDisconnect(reply, cancel);
   else search.archive.addEventListener('abort', cancel);
-  return sendStream(reply, formatLines(results, gaps, formatTrace));
+  return sendStream(
+    reply,
+    formatLines(results, (end) => toPageEnd(end, gaps, reply), formatTrace),
+  );
 }
 
 async function* formatLines(
   results: TraceStream,
-  readGaps: readonly Gap[],
+  formatEnd: (end: SearchPageEnd) => object,
   formatTrace: TraceFormatter,
 ): AsyncGenerator<string, void, void> {
   for (;;) {
     const step = await results.next();
-    yield `${JSON.stringify(step.done === true ? toPageEnd(step.value, readGaps) : formatTrace(step.value))}\n`;
+    yield `${JSON.stringify(step.done === true ? formatEnd(step.value) : formatTrace(step.value))}\n`;
     if (step.done === true) return;
   }
 }
@@ -150,6 +153,7 @@ export function toTraceOverview(summary: TraceSummary): TraceOverview {
 function toPageEnd(
   end: SearchPageEnd,
   readGaps: readonly Gap[],
+  { request: { queryWarnings } }: FastifyReply,
 ): Omit<ResponseBody<typeof routes.searchTraces>, 'traces'> {
   const { next, searchedToNs, isTruncated, patternBytes } = end;
   return {
@@ -158,5 +162,6 @@ function toPageEnd(
     truncated: isTruncated,
     ...formatGapFields(mergeGaps(listPageGaps(end), readGaps)),
     ...(patternBytes === undefined ? {} : { patternBytes }),
+    ...(queryWarnings !== null && queryWarnings.length > 0 && { warnings: queryWarnings }),
   };
 }

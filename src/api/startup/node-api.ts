@@ -90,6 +90,7 @@ function createApiOptions(
   const ingestPipeline = new IngestPipeline({ store, json, limits: config.limits, metrics, tenants, warnings });
   ingestPipeline.routingHistory.knownFromMs = clock.nowMs();
   ruleChecker.attach({ cluster: store.cluster, routingHistory: ingestPipeline.routingHistory });
+  store.archive.ruleMonitor.listSettingWarnings = (rule) => ruleChecker.listArchiveRuleWarnings(rule);
   const canJoinTraces = (): boolean => config.selfTraces !== 'self' || !tenants.hasTenants;
   const write =
     config.selfTraces === null || config.selfTraces === 'self'
@@ -113,6 +114,7 @@ function createApiOptions(
     json,
     prices,
     ruleChecker,
+    checkQuery: async (inputs, access) => ruleChecker.listQueryWarnings(inputs, access),
     getTeamSettings: resources.getTeamSettings,
   };
 }

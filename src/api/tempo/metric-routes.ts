@@ -1,4 +1,6 @@
 /** Tempo's TraceQL metrics routes: range queries return series of samples, and instant queries one value per series. */
+import { toCandidateCondition } from '../../query/traceql/translate.ts';
+import { setTranslatedQueryWarnings } from '../query/translated-warnings.ts';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -22,7 +24,12 @@ import { type CompatibilityRequest, type RawParameters, getStringParameter } fro
 import { toAnyValue, toJsonDouble } from './any-value.ts';
 import { computeCellCounts, parseCellCountsRequest, cellCountsContentType, encodeCellCounts } from './cell-counts.ts';
 import { formatExemplar, readExemplars } from './exemplars.ts';
-import { createMetricTimeoutError, createWarningSeries, isFromGrafana } from './grafana-warnings.ts';
+import {
+  createMetricTimeoutError,
+  createUndercountError,
+  createWarningSeries,
+  isFromGrafana,
+} from './grafana-warnings.ts';
 import {
   type TempoTimeRange,
   parseTempoDurationNs,
@@ -32,7 +39,7 @@ import {
 import { createSearchTimeoutError } from './progress.ts';
 import type { CountSpans, MetricRequest, SpanCounts } from './span-counts.ts';
 import { withRangeGaps } from '../../service/range-gaps.ts';
-import { describeGaps, mergeGaps } from '../../common/gaps.ts';
+import { describeGaps, hasGap, mergeGaps } from '../../common/gaps.ts';
 import { getGridTimeRange } from '../../query/traceql/metrics.ts';
 
 /** Maximum number of samples per series, and the target number if the request has no step. */
@@ -43,7 +50,7 @@ const stepUnitsNs = [3_600_000n, 300_000n, 60_000n, 15_000n, 5_000n, 1_000n].map
 /** The rounding unit for ranges shorter than a minute. */
 const shortRangeStepUnitNs = 50n * nsPerMs;
 
-export interface MetricRouteOptions<Reads> extends Pick<ApiOptions, 'clock' | 'executor'>, QueryDeps {
+export interface MetricRouteOptions<Reads> extends Pick<ApiOptions, 'checkQuery' | 'clock' | 'executor'>, QueryDeps {
   readonly getReads: (principal: Principal) => Reads;
   /** Creates the function that counts spans for a request. */
   readonly createCounter: (
@@ -57,7 +64,7 @@ export interface MetricRouteOptions<Reads> extends Pick<ApiOptions, 'clock' | 'e
 
 export async function tempoMetricRoutes<Reads extends Pick<TraceReadApi, 'searches'> & LongQueryRunner<Reads>>(
   server: FastifyInstance,
-  { clock, executor, store, getReads, createCounter, isGateway }: MetricRouteOptions<Reads>,
+  { checkQuery, clock, executor, store, getReads, createCounter, isGateway }: MetricRouteOptions<Reads>,
 ): Promise<void> {
   const parseMetricRequest = (
     query: RawParameters,
@@ -112,6 +119,12 @@ export async function tempoMetricRoutes<Reads extends Pick<TraceReadApi, 'search
     formatSeries: (series: TimeSeries) => object,
   ): Promise<unknown> => {
     const countsRequest = parseCellCountsRequest(request.query);
+    if (countsRequest === null) {
+      const { spans, metric } = metricRequest;
+      const fields = 'groupByFields' in metric ? [metric.measuredField, ...metric.groupByFields] : [];
+      const keys = fields.flatMap((field) => (field?.kind === 'attribute' ? [JSON.stringify(field.name)] : []));
+      await setTranslatedQueryWarnings(reply, checkQuery, { traces: toCandidateCondition(spans), keys });
+    }
     const shortReads = getReads(request.principal);
     // A comparison reads a sample of limited size.
     const timeoutMs =
@@ -133,9 +146,13 @@ export async function tempoMetricRoutes<Reads extends Pick<TraceReadApi, 'search
         ({ series }) => series,
       );
       const message = reportCompleteness(headers, store.id, result);
+      const isUndercounted =
+        result.warnings.some((warning) => warning === 'dropped-spans' || warning === 'missing-cell') ||
+        hasGap(result.gaps, 'cell-unreachable', 'cell-gone');
+      if (isUndercounted && isFromGrafana(request)) throw createUndercountError(message);
       // Traces Drilldown would present a further label of a comparison as an attribute.
       const needsWarning = message !== '' && isFromGrafana(request) && metricRequest.metric.kind !== 'compare';
-      const warnings = needsWarning ? [createWarningSeries(message, getLastSampleNs(chart.grid))] : [];
+      const warnings = needsWarning ? [createWarningSeries(message, getLastSampleNs(chart.grid), result.series)] : [];
       return {
         series: [...warnings, ...result.series].map((series) => ({
           ...formatSeries(series),

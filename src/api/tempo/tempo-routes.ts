@@ -2,6 +2,8 @@
  * `/tempo/`: the subset of Grafana Tempo's HTTP API that Grafana uses (docs/grafana.md). Errors are plain text, which
  * Grafana displays.
  */
+import { toCandidateCondition } from '../../query/traceql/translate.ts';
+import { setTranslatedQueryWarnings } from '../query/translated-warnings.ts';
 import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
 import type { ProjectedSpanSet, ProjectedSpan } from '../../query/traceql/projection.ts';
 import type { TraceqlResult } from '../../query/traceql/find-traces.ts';
@@ -51,9 +53,9 @@ export async function tempoRoutes(server: FastifyInstance, options: ApiOptions):
 /** Registers the status, trace lookup and search routes. */
 export async function tempoTraceRoutes(
   server: FastifyInstance,
-  options: Pick<ApiOptions, 'clock' | 'json' | 'logger'> & QueryDeps,
+  options: Pick<ApiOptions, 'checkQuery' | 'clock' | 'json' | 'logger'> & QueryDeps,
 ): Promise<void> {
-  const { clock, logger, store } = options;
+  const { checkQuery, clock, logger, store } = options;
   server.setErrorHandler(createErrorHandler(logger, (message) => message));
   server.get('/api/echo', publicRoute, async (_request, reply) => reply.type('text/plain').send('echo'));
   server.get('/ready', publicRoute, async (_request, reply) => {
@@ -75,6 +77,7 @@ export async function tempoTraceRoutes(
       limit: parseTraceLimit(query),
       maxSpansPerSet: parseSpansPerSet(query),
     };
+    await setTranslatedQueryWarnings(reply, checkQuery, { traces: toCandidateCondition(traceql.spans) });
     return serveLongQuery(
       reply,
       store.getScopedReadApi(principal),

@@ -1,4 +1,4 @@
-/** The declaration of `GET /api/v1/aggregate`. */
+/** The declarations of `GET /api/v1/aggregate`, and of the check of its inputs. */
 import { z } from 'zod';
 import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -23,6 +23,7 @@ import {
   readHeaders,
   strictBooleanField,
   stringField,
+  warningHeader,
 } from './fields.ts';
 import type { Route, RouteField } from './route.ts';
 
@@ -68,6 +69,7 @@ export const aggregateRoute = {
   role: 'read',
   gateway: 'merge',
   path: '/api/v1/aggregate',
+  checksQuery: true,
   summary: 'Compute measures of matching spans, by group and over time',
   query: {
     q,
@@ -88,7 +90,7 @@ export const aggregateRoute = {
     ...calendarFields,
     step: field(
       optionalString,
-      'Also return series with steps of this length: `auto`, milliseconds, or a duration such as `5m`. It is rounded up to whole seconds, and raised if the range is longer than 1,440 steps. With `timeZone`, steps such as `1d`, `1w` and `1mo` follow the calendar.',
+      'Also return series with steps of this length: `auto`, milliseconds, or a duration such as `5m`. It is rounded up to whole seconds, and raised if the range is longer than 1,440 steps, in both cases with a warning. With `timeZone`, steps such as `1d`, `1w` and `1mo` follow the calendar.',
       parseMeasureStep,
     ),
     heatmap: stringField('Also return the distribution of `duration` or of a numeric attribute in each step.'),
@@ -121,6 +123,25 @@ export const aggregateRoute = {
     description: 'The top groups, the remainder and the total.',
     json: 'aggregateResult',
     binary: 'application/msgpack',
-    headers: readHeaders,
+    headers: { ...readHeaders, ...warningHeader },
+  },
+} as const satisfies Route;
+
+export const checkQueryRoute = {
+  method: 'GET',
+  role: 'read',
+  gateway: 'merge',
+  path: '/api/v1/query-warnings',
+  summary: 'Check a query against the settings of the cluster',
+  audit: { isAudited: false, isTraced: false },
+  query: {
+    q,
+    measure: aggregateRoute.query.measure,
+    key: repeatedField(limits.exportColumnsMax, 'A grouping key or a column.', String),
+  },
+  response: {
+    description: 'Why the query may find nothing, or less than it should. Searches and reports include these warnings.',
+    json: 'queryWarnings',
+    headers: { 'Quorate-Gaps': readHeaders['Quorate-Gaps'], 'Quorate-Partial': readHeaders['Quorate-Partial'] },
   },
 } as const satisfies Route;

@@ -1,5 +1,5 @@
 /** The declarations of the export routes. */
-import { exportFormats } from '../../common/export-stream.ts';
+import { exportFileTypes, exportFormats, tableFormats } from '../../common/export-stream.ts';
 import { limits } from '../../common/limits.ts';
 import { aggregateRoute, checkSingleKey, repeatedField } from './aggregate-route.ts';
 import {
@@ -11,30 +11,38 @@ import {
   q,
   searchRange,
   timeField,
+  warningHeader,
 } from './fields.ts';
 import type { Route } from './route.ts';
 
 export const defaultExportColumns = ['start', 'service', 'operation', 'duration_ms', 'failed', 'span_id', 'trace_id'];
 
-const exportDefaults = { method: 'GET', role: 'read', gateway: 'merge', isExport: true } as const;
+const exportDefaults = { method: 'GET', role: 'read', gateway: 'merge', isExport: true, checksQuery: true } as const;
 const streamDescription =
-  'If it is incomplete, its last line says so and the connection is aborted. With `Accept: application/x-ndjson`, the file is wrapped in lines of progress, and the last line has the verdict.';
+  'If it is incomplete, its last line says so and the connection is aborted. With `Accept: application/x-ndjson`, the file is wrapped in lines of progress, and the last line has the verdict. Over HTTP/1.0, a plain file is sent with its length once it is complete.';
+const exportHeaders = {
+  ...gapHeaders,
+  ...warningHeader,
+  'Quorate-Range': 'The start and the exclusive end of the range, separated by a slash. An open end is `..`.',
+  'Quorate-Step': 'The step that was used, if there are steps.',
+  'Quorate-Time-Zone': 'The zone of the times in the file.',
+};
 const { measure, by, sort, order, from, to, step, estimate, archive } = aggregateRoute.query;
 
 export const exportRouteDeclarations = {
   exportSpans: {
     ...exportDefaults,
     path: '/api/v1/export/spans',
-    summary: 'Export all matching spans as CSV or OTLP JSON lines',
+    summary: 'Export all matching spans as CSV, xlsx or OTLP JSON lines',
     query: {
       q,
       format: enumField(
         exportFormats,
-        '`csv` has a row for each span. `otlp` has an OTLP JSON export on each line, which `quorate import` reads.',
+        '`csv` and `xlsx` have a row for each span. `otlp` has an OTLP JSON export on each line, which `quorate import` reads.',
       ),
       column: repeatedField(
         limits.exportColumnsMax,
-        `A column of the CSV: a grouping key, or one of \`start\`, \`end\`, \`duration\`, \`duration_ms\`, \`failed\`, \`trace_id\`, \`span_id\` and \`parent_span_id\`. Defaults to ${defaultExportColumns.join(', ')}.`,
+        `A column of the table: a grouping key, or one of \`start\`, \`end\`, \`duration\`, \`duration_ms\`, \`failed\`, \`trace_id\`, \`span_id\` and \`parent_span_id\`. Defaults to ${defaultExportColumns.join(', ')}.`,
         (text) => checkSingleKey('column', text),
       ),
       from: searchRange.from,
@@ -46,15 +54,15 @@ export const exportRouteDeclarations = {
     },
     response: {
       description: `The spans, oldest first. ${streamDescription}`,
-      binary: ['text/csv', 'application/jsonl'],
+      binary: ['text/csv', 'application/jsonl', exportFileTypes.xlsx.contentType],
       lines: 'exportLine',
-      headers: gapHeaders,
+      headers: exportHeaders,
     },
   },
   exportGroups: {
     ...exportDefaults,
     path: '/api/v1/export/groups',
-    summary: 'Export all groups and steps of an aggregation as CSV',
+    summary: 'Export all groups and steps of an aggregation as CSV or xlsx',
     query: {
       q,
       measure,
@@ -64,7 +72,13 @@ export const exportRouteDeclarations = {
       from,
       to,
       ...calendarFields,
-      step,
+      step: {
+        ...step,
+        schema: step.schema.describe(
+          `The length of a step, as in an aggregation. It is kept exactly, up to ${limits.exportStepsMax.toLocaleString('en-US')} steps.`,
+        ),
+      },
+      format: enumField(tableFormats, 'The format of the file.'),
       ...durationRange,
       estimate,
       archive,
@@ -72,9 +86,9 @@ export const exportRouteDeclarations = {
     },
     response: {
       description: `A row for each step and group that has spans. ${streamDescription}`,
-      binary: 'text/csv',
+      binary: ['text/csv', exportFileTypes.xlsx.contentType],
       lines: 'exportLine',
-      headers: gapHeaders,
+      headers: exportHeaders,
     },
   },
 } as const satisfies Record<string, Route>;

@@ -2,7 +2,7 @@
 import { z } from 'zod';
 import { rangeNames } from '../../common/calendar.ts';
 import { badRequest } from '../../common/errors.ts';
-import { isTimeZone } from '../../common/time-zone.ts';
+import { findTimeZoneProblem } from '../../common/time-zone.ts';
 import {
   getBooleanParameter,
   getRawParameter,
@@ -158,12 +158,13 @@ export const calendarFields = {
   ),
   timeZone: field(
     optionalString,
-    'An IANA time zone such as `Europe/Berlin`, for `range`, for steps, and for the times in CSV. It does not apply to `from` and `to`. Defaults to UTC.',
+    'An IANA time zone such as `Europe/Berlin`, for `range`, for steps, and for the times in CSV. It does not apply to `from` and `to`, and the response warns if they lack an offset. Abbreviations such as BST are rejected. Defaults to UTC.',
     (value) => {
       if (value === undefined || value === '') return null;
-      if (typeof value === 'string' && isTimeZone(value)) return value;
+      const problem = typeof value === 'string' ? findTimeZoneProblem(value) : 'is not a single value';
+      if (problem === null) return value as string;
       throw badRequest(
-        `timeZone must be an IANA name such as Europe/Berlin, got ${JSON.stringify(value).slice(0, 64)}`,
+        `timeZone must be an IANA name such as Europe/Berlin, but ${JSON.stringify(value).slice(0, 64)} ${problem}`,
       );
     },
   ),
@@ -209,6 +210,11 @@ export const gapHeaders = {
   'Quorate-Gaps':
     'Every reason why the response may lack data, such as `expired, cell-gone; cell=eu`. Absent if there is none.',
   'Quorate-Partial': 'Some of the gaps as keywords, such as `page, expired, archive`. Prefer `Quorate-Gaps`.',
+};
+
+export const warningHeader = {
+  'Quorate-Warnings':
+    'Caveats for display, such as a condition that redaction makes ineffective. They are percent-encoded, and separated by commas.',
 };
 
 export const readHeaders = {

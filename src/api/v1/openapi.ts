@@ -49,7 +49,7 @@ const tags = [
   {
     name: 'Supporting',
     paths:
-      /\/v1\/(cluster\/(cell-summary|digest|archive\/journal)|deletions\/(traces|tombstones|allowed)|log(\/markers)?|traces\/join|alerts\/summary|team-settings)$/,
+      /\/v1\/(cluster\/(cell-summary|digest|archive\/journal)|deletions\/(traces|tombstones|allowed)|log(\/markers)?|traces\/join|alerts\/summary|query-warnings|team-settings)$/,
     description: "Routes that serve Quorate's own commands, gateways and web UI. Other programs rarely need them.",
   },
   {

@@ -41,9 +41,10 @@ import {
   trueOnlyField,
   ignoredField,
   validate,
+  warningHeader,
 } from './fields.ts';
 import type { Route } from './route.ts';
-import { aggregateRoute } from './aggregate-route.ts';
+import { aggregateRoute, checkQueryRoute } from './aggregate-route.ts';
 import { joinRoute } from './join-route.ts';
 
 const defaultSearchLimit = 20;
@@ -125,6 +126,7 @@ export const readRoutes = {
     ...readDefaults,
     path: '/api/v1/traces',
     summary: 'Search for traces',
+    checksQuery: true,
     query: {
       q,
       limit: field(
@@ -161,7 +163,7 @@ export const readRoutes = {
         'A page of matching traces. As NDJSON, each trace is sent as soon as it is found, and the last line has the remaining fields. With `timeout`, the lines report progress instead, and the last one has the whole page.',
       json: 'searchPage',
       lines: 'searchLine',
-      headers: readHeaders,
+      headers: { ...readHeaders, ...warningHeader },
     },
   },
   estimateArchiveSearch: {
@@ -209,6 +211,7 @@ export const readRoutes = {
   groupSpans: {
     ...readDefaults,
     path: '/api/v1/groups',
+    checksQuery: true,
     summary: 'Group matching spans by a field or an attribute',
     query: {
       by: {
@@ -225,9 +228,14 @@ export const readRoutes = {
       ...timeSeries,
       timeout: queryTimeout,
     },
-    response: { description: 'A time series for each group.', json: 'spanGroups', headers: readHeaders },
+    response: {
+      description: 'A time series for each group.',
+      json: 'spanGroups',
+      headers: { ...readHeaders, ...warningHeader },
+    },
   },
   aggregateSpans: aggregateRoute,
+  checkQuery: checkQueryRoute,
   joinTraces: joinRoute,
   listTurns: {
     ...readDefaults,

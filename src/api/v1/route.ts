@@ -83,6 +83,8 @@ export interface Route {
   readonly audit?: { readonly isAudited?: false; readonly isTraced?: false; readonly readsSpans?: true };
   /** Marks a download that can take long: its start is audited, and a gateway supervises it as a long query. */
   readonly isExport?: true;
+  /** Checks the query against the cluster's settings. See query/query-warnings.ts. */
+  readonly checksQuery?: true;
   readonly params?: RouteFields;
   /** Error messages list the parameters in this order, so the most useful ones come first. */
   readonly query?: RouteFields;

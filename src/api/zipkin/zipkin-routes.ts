@@ -1,4 +1,5 @@
 /** The read routes of Zipkin's API v2, used by its UI (Lens) and other tools (docs/integrations.md). */
+import { setTranslatedQueryWarnings } from '../query/translated-warnings.ts';
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { dayMs } from '../../common/units.ts';
@@ -35,7 +36,7 @@ const lensSettings = {
 
 export async function zipkinRoutes(
   server: FastifyInstance,
-  { clock, json, logger, store }: Pick<ApiOptions, 'clock' | 'json' | 'logger'> & QueryDeps,
+  { checkQuery, clock, json, logger, store }: Pick<ApiOptions, 'checkQuery' | 'clock' | 'json' | 'logger'> & QueryDeps,
 ): Promise<void> {
   server.setErrorHandler(createErrorHandler(logger, (message) => message));
   const createListingService = (principal: Principal, reply: FastifyReply): ListingService =>
@@ -107,6 +108,7 @@ export async function zipkinRoutes(
       ),
     );
     const search = await parseZipkinSearch(query, clock.nowMs(), listings);
+    await setTranslatedQueryWarnings(reply, checkQuery, { traces: search.traces });
     const result = await findZipkinTraces(reads.searches, search);
     setReadHeaders(reply, store.id, result);
     return sendTraces(reply, openFoundTraces(reads, result));

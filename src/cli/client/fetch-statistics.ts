@@ -1,7 +1,9 @@
 /** Fetches counts over a time range. */
 import { gapsHeader } from '../../common/gap-encoding.ts';
 import type { Gap } from '../../common/gaps.ts';
+import { parseWarningHeader } from '../../common/warning-header.ts';
 import { isFailureGap, reportRangeGaps } from '../output/gap-report.ts';
+import { sanitizeForTerminal } from '../output/terminal-text.ts';
 import { fetchLongQuery } from './long-query.ts';
 
 interface Statistics<Body> {
@@ -15,6 +17,7 @@ export async function fetchStatistics<Body>(url: string, path: string): Promise<
   const { headers, body, gaps } = await fetchLongQuery<Body>(url, path);
   const isLegacy = headers.has('quorate-partial') && !headers.has(gapsHeader);
   reportRangeGaps(isLegacy ? gaps.map(restoreSplitRecords) : gaps);
+  for (const warning of parseWarningHeader(headers)) process.stderr.write(`${sanitizeForTerminal(warning)}\n`);
   return { body, isPartial: gaps.some(isFailureGap) };
 }
 

@@ -4,7 +4,7 @@
  * traces are wanted, or after a page has timed out.
  */
 import { parseGapFields } from '../../common/gap-encoding.ts';
-import { type Gap, mergeGaps } from '../../common/gaps.ts';
+import { type Gap, isArchivedGap, mergeGaps } from '../../common/gaps.ts';
 import { nsPerMs } from '../../common/units.ts';
 import { CommandError } from '../command.ts';
 import type { ArchiveScanEstimate, TraceOverview } from '../../common/api-types.ts';
@@ -43,6 +43,8 @@ export class TracePager {
   #usesLongQueries = false;
   /** If set, a pattern was matched against only this many leading bytes of each value. */
   patternBytes: number | null = null;
+  /** Why the query may miss traces. */
+  warnings: readonly string[] = [];
   /** The gaps of all pages so far. */
   gaps: readonly Gap[] = [];
   /** Whether the archive has traces that have expired from the log, and that the search did not cover. */
@@ -85,8 +87,10 @@ export class TracePager {
       this.#cursor = trailer.next;
       this.#searchedBackToNs = trailer.searchedTo;
       this.patternBytes = trailer.patternBytes ?? null;
+      this.warnings = trailer.warnings ?? this.warnings;
       this.gaps = mergeGaps(this.gaps, gaps);
-      if (trailer.expired === true) this.hasSkippedArchive = await this.#hasArchivedTraces();
+      if (trailer.expired === true)
+        this.hasSkippedArchive = gaps.some(isArchivedGap) || (await this.#hasArchivedTraces());
       if (remainingCount <= 0 || trailer.next === null) return;
       onContinue();
     }

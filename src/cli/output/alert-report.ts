@@ -120,20 +120,24 @@ export function renderBacktest(
   result: FromAnyRelease<AlertBacktest>,
   formatValue: (value: number) => string,
 ): string[] {
-  const { kind, fired, transitions, skipped, examined, lastSeenAtMs } = result;
+  const { kind, fired, transitions, skipped, examined, lastSeenAtMs, summary } = result;
   const values = result.values.flatMap(({ value }) => value ?? []);
   const shown = transitions.slice(0, maxPrintedTransitions);
   const omittedCount = fired - shown.filter(({ state }) => state === 'firing').length;
   const scope = skipped.length > 0 ? ' in the part that was tested' : '';
   const lastSeen = lastSeenAtMs == null ? '' : `, last seen ${formatAlertTime(lastSeenAtMs)}`;
+  const examinedText =
+    summary?.replace(/^E/, 'e').replace(/\.$/, '') ??
+    `examined ${pluralize(examined ?? 0, kind === 'trace' ? 'trigger' : 'span')}`;
   const lines = [
     ...shown.map((transition) => `${formatAlertTime(transition.timeMs)}  ${formatTransition(transition, formatValue)}`),
     ...(omittedCount > 0 ? [`and ${formatCount(omittedCount)} more`] : []),
     ...(values.length > 0
       ? [`values from ${formatValue(Math.min(...values))} to ${formatValue(Math.max(...values))}`]
       : []),
-    ...(examined ? [`examined ${pluralize(examined, kind === 'trace' ? 'trigger' : 'span')}${lastSeen}`] : []),
-    ...renderCaveats(result),
+    ...(examined ? [`${examinedText}${lastSeen}`] : []),
+    // The summary has the late spans.
+    ...renderCaveats(summary === undefined ? result : { ...result, late: 0 }),
     ...skipped.map((reason) => `skipped: ${reason}`),
   ];
   return [

@@ -10,7 +10,7 @@ const recordWriteError = (error: Error): void => void (writeError ??= error);
  * Prints each chunk as it arrives, with backpressure. Returns false without an error if the reader closes the pipe, as
  * `head` does. It avoids `pipeline`, which leaves listeners on stdout after every call.
  */
-export async function printAll(chunks: Iterable<string> | AsyncIterable<string>): Promise<boolean> {
+export async function printAll(chunks: Iterable<string | Uint8Array> | AsyncIterable<string>): Promise<boolean> {
   const { stdout } = process;
   stdout.off('error', recordWriteError).on('error', recordWriteError);
   for await (const chunk of chunks) {

@@ -9,7 +9,8 @@ import { routes } from '../../api/v1/routes.ts';
 import { QuorateError } from '../../common/errors.ts';
 import { type Gap, selectGaps } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
-import { nsPerMs } from '../../common/units.ts';
+import { nsPerHour, nsPerMs } from '../../common/units.ts';
+import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { mergeProgress } from '../../query/aggregate/merge.ts';
 import type {
   FindEnd,
@@ -22,6 +23,7 @@ import type {
 import { listTraceIds } from '../../query/join/trace-table.ts';
 import { everySpan } from '../../query/language/query.ts';
 import type { ReadView } from '../../query/read-view.ts';
+import { type SpanSlice, visitEachSpan } from '../../query/scan/span-slice.ts';
 import { extractFromMessages } from '../../query/scan/trace-spans.ts';
 import type { TraceIdSet } from '../../query/tasks/trace-id-set.ts';
 import { allTime, type TimeRangeNs } from '../../query/time-range.ts';
@@ -36,6 +38,9 @@ type StepRequest = Omit<FindRequest, 'contents'>;
 const unsupported: JoinResult = { state: 'unsupported', searchedToNs: allTime.toNs, share: 1, retainedFromMs: 0 };
 /** The state of a step is the first of these that any cell reports. */
 const failureStates = ['unsupported', 'timeout', 'full'] as const;
+
+/** How long before its first remaining span a trace is assumed to have started, if its root is missing. */
+const rootlessMarginNs = nsPerHour;
 
 const mergeStates = (results: readonly JoinResult[]): FindEnd['state'] =>
   failureStates.find((state) => results.some((result) => result.state === state)) ?? 'complete';
@@ -64,7 +69,33 @@ export class FederatedJoinSource implements RemoteJoinSource {
   async findExpired(among: TraceIdSet, sink: TraceSink, deadlineMs: number): Promise<boolean> {
     if (this.#retainedFromMs === 0 && !this.#hasOlderCell) return true;
     const request = { condition: everySpan, time: allTime, among, deadlineMs };
-    return (await this.#findTraces('expired', request, sink)).state === 'complete';
+    if ((await this.#findTraces('expired', request, sink)).state !== 'complete') return false;
+    const time = { fromNs: 0n, toNs: this.#retainedFromNs + rootlessMarginNs };
+    return (await this.#findTraces('spans', { ...request, time }, sink)).state === 'complete';
+  }
+
+  /**
+   * A cell that has lost all its spans of a trace keeps no marker of it. Those spans started before the cell's oldest
+   * entry, and so did the trace's root. Without the root, the start of the trace can only be estimated.
+   */
+  *mayLackSpans(spans: readonly SpanSlice[]): Generator<void, boolean, void> {
+    if (this.#retainedFromMs === 0) return false;
+    const trace = { startNs: allTime.toNs, hasRoot: false };
+    yield* visitEachSpan(spans, (scope, bytes, fields) => {
+      if (fields.startNs < trace.startNs) trace.startNs = fields.startNs;
+      trace.hasRoot ||= fields.isRoot(bytes) && !isRecordScope(scope);
+    });
+    return trace.startNs <= this.#retainedFromNs + (trace.hasRoot ? 0n : rootlessMarginNs);
+  }
+
+  /** Asks the cells how far their logs have expired, which `mayLackSpans` otherwise learns from the steps of a join. */
+  async loadExpiry(): Promise<void> {
+    const deadlineMs = this.#fanOut.clock.monotonicMs() + limits.searchStreamMs;
+    await this.#runStep('spans', { condition: everySpan, time: { fromNs: 0n, toNs: 0n }, deadlineMs }, 1);
+  }
+
+  get #retainedFromNs(): bigint {
+    return BigInt(Math.ceil(this.#retainedFromMs)) * nsPerMs;
   }
 
   async readTrace(traceId: Uint8Array): Promise<WholeTrace> {

@@ -5,8 +5,9 @@
  */
 import { type CellTabulation, decodeCellTabulation } from '../../api/query/cell-tabulation.ts';
 import { routes } from '../../api/v1/routes.ts';
+import type { ArchiveScanEstimate } from '../../common/api-types.ts';
 import { badRequest, QuorateError } from '../../common/errors.ts';
-import { mergeGaps } from '../../common/gaps.ts';
+import { archivedGap, type Gap, hasGap, mergeGaps } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { formatMeasure } from '../../common/measures.ts';
 import type { Executor } from '../../platform/executor.ts';
@@ -16,7 +17,7 @@ import { formatPartition } from '../../query/keys/key-partition.ts';
 import type { MemoryBudget, QueryMemory } from '../../query/keys/memory-budget.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
-import { everySpan } from '../../query/language/query.ts';
+import { matchName } from '../../query/language/query.ts';
 import {
   createMeasureGrid,
   type MeasureQuery,
@@ -46,6 +47,9 @@ export interface MeasureOptions extends FanOutOptions {
   readonly executor: Pick<Executor, 'run'>;
   readonly memoryBudget: MemoryBudget;
 }
+
+/** The summaries of the index rule it out at once. */
+const noSpan = matchName('service', 'quorate.no-such-service');
 
 export async function tabulateCells(
   options: MeasureOptions,
@@ -78,11 +82,10 @@ export async function tabulateCells(
         countAtCellPrices(fanOut, join, (unpriced) => unpriced.tabulation.table.release()),
       )
     : join(() => null));
-  // Searches do not report up to which time spans have expired. An aggregation of the range's first instant does.
-  const { fromNs } = query.time;
+  // A join does not report what the range has lost, or what is in the archives. An aggregation of no spans does.
   const { result, gaps } = await mergeCellTables(options, consistency, memory, {
-    traces: { kind: 'some', spans: everySpan },
-    time: { fromNs, toNs: fromNs + 1n },
+    traces: { kind: 'some', spans: noSpan },
+    time: query.time,
     measures: [],
   }).finally(memory.release);
   return withFreshness(
@@ -130,8 +133,18 @@ function mergeCellTables(
       completeFromMs: Math.max(0, ...cells.map(({ completeFromMs }) => completeFromMs)),
       retainedFromMs: Math.max(0, ...cells.map(({ retainedFromMs }) => retainedFromMs)),
     };
-    return { result, ...fanOut.rangeFreshness };
+    const isArchiveUnknown = cells.some(({ reportsArchivedGap }) => reportsArchivedGap !== true);
+    const needsCheck = isArchiveUnknown && hasGap(fanOut.rangeFreshness.gaps, 'expired');
+    const archivedGaps = needsCheck ? await findArchivedGaps(fanOut, query) : [];
+    return withFreshness({ result, gaps: archivedGaps }, fanOut.rangeFreshness);
   });
+}
+
+/** Cells of release 1.1.0 report only that spans have expired, and not that they are in the archive. */
+async function findArchivedGaps(fanOut: CellFanOut, { time }: MeasureQuery): Promise<Gap[]> {
+  const range = formatRangeParameters({ ...time, toNs: time.toNs === time.fromNs ? time.toNs + 1n : time.toNs });
+  const estimates = await fanOut.fetchJson<ArchiveScanEstimate>(routes.estimateArchiveSearch.path, range);
+  return estimates.some(({ files, sizeHidden }) => files > 0 || sizeHidden === true) ? [archivedGap] : [];
 }
 
 /** Yields tables of the cells, each with the step of the query that is its first. */

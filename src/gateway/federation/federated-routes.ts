@@ -20,6 +20,7 @@ import { createFederatedChanges } from './federated-changes.ts';
 import { federatedEventRoutes } from './federated-events.ts';
 import { federatedMetricRoutes } from './federated-metrics.ts';
 import { type ClientOptionsProvider, FederatedReads, type SharedFederationOptions } from './federated-reads.ts';
+import { createFederatedQueryChecker } from './query-check.ts';
 import { tempoTagRoutes } from './tempo-tags.ts';
 
 export interface FederatedRoutesOptions
@@ -60,7 +61,13 @@ export async function federatedRoutes(server: FastifyInstance, options: Federate
       Array.from(client.missingCells, (cell) => ({ kind: 'cell-unreachable', cell })),
     );
   });
-  const routeOptions = { ...options, store, getClientOptions, prices: createFederatedPrices({ getClientOptions }) };
+  const routeOptions = {
+    ...options,
+    store,
+    getClientOptions,
+    prices: createFederatedPrices({ getClientOptions }),
+    checkQuery: createFederatedQueryChecker({ getClientOptions }),
+  };
   await registerReadRoutes(server, routeOptions);
   await server.register(federatedEventRoutes, routeOptions);
   await server.register(tempoTraceRoutes, { ...routeOptions, prefix: '/tempo' });

@@ -26,6 +26,7 @@ import { everySpan, type SpanCondition } from '../../query/language/query.ts';
 import { toRecordCondition } from '../../query/language/record-condition.ts';
 import { createReadView, type TraceIdPage } from '../../query/read-view.ts';
 import type { SpanSlice } from '../../query/scan/span-slice.ts';
+import { PartialTraceFilter } from '../../query/search/partial-traces.ts';
 import { type RankedSummary, search, type SearchOptions } from '../../query/search/search.ts';
 import { sampleTraces, type TraceSample } from '../../query/search/trace-sample.ts';
 import type { TimeRangeNs } from '../../query/time-range.ts';
@@ -42,6 +43,7 @@ import {
 import { canMissingDataPreventMatch } from '../../service/partial-match.ts';
 import { type TraceStream, markArchived, prependResult, type SearchPageRequest } from '../../service/searches.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
+import { toHex } from '../../store/record.ts';
 import type { MemberStatus } from '../member.ts';
 import {
   CellFanOut,
@@ -230,7 +232,11 @@ export class FederatedSearchService implements NodeSearches {
       const end = { ...progress, patternBytes: state.patternBytes };
       if (next === null) return { ...end, next, gaps: options.findRangeGaps?.(time) ?? [] };
       const token = encodePageToken(request.query, { snapshot: emptyReadSnapshot, time, position: next });
-      return { ...end, next: encodeFederatedToken(token, state.snapshot), gaps: selectGaps(state.gaps, 'faulty-file') };
+      return {
+        ...end,
+        next: encodeFederatedToken(token, state.snapshot),
+        gaps: mergeGaps(selectGaps(state.gaps, 'faulty-file'), options.partialTraces?.gaps ?? []),
+      };
     } finally {
       memory.release();
       fanOut.release();
@@ -250,6 +256,9 @@ export class FederatedSearchService implements NodeSearches {
     const toDeadlineMs = (ms: number): number =>
       query?.deadlineMs ?? clock.monotonicMs() + Math.min(ms, limits.readDeadlineMs);
     const join = new FederatedJoinSource(fanOut, state.snapshot, { executor, visibility: this.#visibility });
+    const expiryGapsByTrace = new Map<string, readonly Gap[]>();
+    const partialTraces =
+      state.archivedTraceIds === null ? this.#createPartialTraceFilter(fanOut, expiryGapsByTrace) : undefined;
     const view = createReadView({
       clock,
       codec,
@@ -273,6 +282,8 @@ export class FederatedSearchService implements NodeSearches {
             archives: state.archivedTraceIds === null ? 'skipped' : 'required',
             requiresAllFiles: !isPartialTraceAllowed,
           });
+          const expiryGaps = selectGaps(gaps, 'expired', 'expiry-unknown');
+          if (expiryGaps.length > 0) expiryGapsByTrace.set(toHex(traceId), expiryGaps);
           if (!hasGap(gaps, 'faulty-file')) return slices;
           state.gaps = mergeGaps(state.gaps, selectGaps(gaps, 'faulty-file'));
           return isPartialTraceAllowed ? slices : [];
@@ -282,8 +293,19 @@ export class FederatedSearchService implements NodeSearches {
     return {
       ...view,
       emptyPageDeadlineMs: toDeadlineMs(limits.searchStreamMs),
-      findRangeGaps: (time) => mergeGaps(state.gaps, join.findRangeGaps(time)),
+      partialTraces,
+      findRangeGaps: (time) => mergeGaps(state.gaps, join.findRangeGaps(time), partialTraces?.gaps ?? []),
     };
+  }
+
+  /** A search reads each trace before it asks for its gaps, which fills `gapsByTrace`. */
+  #createPartialTraceFilter(fanOut: CellFanOut, gapsByTrace: ReadonlyMap<string, readonly Gap[]>): PartialTraceFilter {
+    const source = new FederatedJoinSource(fanOut, new Map(), { ...this.#options, visibility: this.#visibility });
+    let loading: Promise<void> | null = null;
+    return new PartialTraceFilter({
+      findGaps: (traceId) => (loading ??= source.loadExpiry()).then(() => gapsByTrace.get(toHex(traceId)) ?? []),
+      mayLackSpans: (spans) => source.mayLackSpans(spans),
+    });
   }
 }
 

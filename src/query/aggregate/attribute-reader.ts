@@ -36,7 +36,14 @@ import { getJoinedRecords } from '../joined-records.ts';
 export type Scalar = string | boolean | number | bigint;
 
 /** One scalar, or the elements of an array. Maps and bytes have none. */
-export type OwnerValues = readonly Scalar[];
+export type OwnerValues = readonly Scalar[] & ValueShape;
+
+/** What the scalars of a value do not show. */
+export interface ValueShape {
+  readonly isArray?: boolean;
+  /** Whether the value or one of its elements is a map or bytes. */
+  readonly hasOpaque?: boolean;
+}
 
 /** An event, link or log record that has the attribute. bytes[start, end) is its field of the span. */
 export interface NestedOwner {
@@ -44,6 +51,8 @@ export interface NestedOwner {
   readonly end: number;
   readonly values: OwnerValues;
 }
+
+type DecodedValues = Scalar[] & { isArray?: boolean; hasOpaque?: boolean };
 
 const noOwners: readonly NestedOwner[] = [];
 const bodyKeyBytes = Buffer.from(bodyKey);
@@ -94,7 +103,7 @@ export class AttributeReader {
       const { attributes } = this.#ownerFields;
       const entries = findEntries(this.#key, bytes, attributes, 'last');
       if (entries.length > 0) {
-        const values = entries.flatMap(decodeEntry);
+        const values = decodeEntries(entries);
         (this.#isAttribute(entries[0] as Uint8Array) ? owners : ownersByMap).push({ start, end, values });
         continue;
       }
@@ -118,7 +127,7 @@ export class AttributeReader {
   #readBody(bytes: Uint8Array, attributes: AttributeList): OwnerValues | null {
     const [body] = findEntries(bodyKeyBytes, bytes, attributes, 'last');
     const entries = body === undefined ? [] : findEncodedBodyEntries(body, this.#key);
-    return entries.length === 0 ? null : entries.flatMap(decodeEntry);
+    return entries.length === 0 ? null : decodeEntries(entries);
   }
 
   #readList(bytes: Uint8Array, attributes: AttributeList): OwnerValues | null {
@@ -128,7 +137,7 @@ export class AttributeReader {
       if (relation === 'unrelated') continue;
       if (relation === 'indirect') {
         const entries = findEntries(this.#key, bytes, attributes, 'last');
-        return entries.length === 0 ? null : entries.flatMap(decodeEntry);
+        return entries.length === 0 ? null : decodeEntries(entries);
       }
       if (this.#reader.bytes !== bytes) this.#reader = new WireReader(bytes);
       // The key, the value's tag, and the value's length precede it.
@@ -142,12 +151,19 @@ export class AttributeReader {
 }
 
 /** Protobuf merges repeated occurrences of the value, as if they were concatenated. */
-const decodeEntry = (entry: Uint8Array): Scalar[] =>
+const decodeEntry = (entry: Uint8Array): DecodedValues =>
   decodeValue(new WireReader(Buffer.concat(readFieldValues(entry, valueTag))));
 
+/** There are several entries if the name reaches into an array of maps. */
+function decodeEntries(entries: readonly Uint8Array[]): OwnerValues {
+  const parts = entries.map(decodeEntry);
+  if (parts.length === 1) return parts[0] as OwnerValues;
+  return Object.assign(parts.flat(), { isArray: true, hasOpaque: parts.some(({ hasOpaque }) => hasOpaque) });
+}
+
 /** Consumes an AnyValue. As in any protobuf oneof, the last field wins, except that consecutive arrays are merged. */
-function decodeValue(reader: WireReader): Scalar[] {
-  let values: Scalar[] | null = null;
+function decodeValue(reader: WireReader): DecodedValues {
+  let values: DecodedValues | null = null;
   for (let previousTag = 0; reader.offset < reader.end;) {
     const tag = reader.readTag();
     if (tag === integerTag || tag === boolTag) {
@@ -161,10 +177,14 @@ function decodeValue(reader: WireReader): Scalar[] {
       if (tag === textTag) values = [decodeUtf8Range(reader.bytes, start, reader.offset)];
       else if (tag === arrayTag) {
         if (values === null || previousTag !== arrayTag) values = [];
-        for (const element of readFields(reader.bytes.subarray(start, reader.offset)))
-          if (element.tag === elementTag)
-            for (const value of decodeValue(new WireReader(element.value))) values.push(value);
-      } else if (tag === mapTag || tag === bytesValueTag) values = [];
+        values.isArray = true;
+        for (const element of readFields(reader.bytes.subarray(start, reader.offset))) {
+          if (element.tag !== elementTag) continue;
+          const scalars = decodeValue(new WireReader(element.value));
+          if (scalars.hasOpaque === true) values.hasOpaque = true;
+          for (const value of scalars) values.push(value);
+        }
+      } else if (tag === mapTag || tag === bytesValueTag) values = Object.assign([], { hasOpaque: true });
       else continue;
     }
     previousTag = tag;

@@ -26,12 +26,16 @@ export interface EncodedSpan {
   readonly rows: number;
   /** What a reader of these rows could misinterpret. */
   readonly warnings?: readonly string[];
+  /** See `EncodedRows`. */
+  readonly notes?: readonly string[];
 }
 
 /** The form that spans have in an export, and what a scan must select for it. */
 export interface SpanEncoding extends Pick<MatchingSpanRequest, 'traces' | 'visitedRecords' | 'roots'> {
   /** If set, a page has a warning if its traces have log records. */
   readonly omitsRecords?: boolean;
+  /** The columns in which an encoded span has had a value. */
+  readonly filledColumns?: ReadonlySet<string>;
   /** `bytes` and `fields` are valid only during the call. */
   readonly encode: (scope: BlockScope, bytes: Buffer, fields: SpanFields) => EncodedSpan;
 }
@@ -58,6 +62,7 @@ export interface SpanPage {
   readonly copyCount: number;
   readonly gaps: readonly Gap[];
   readonly warnings: readonly string[];
+  readonly filledColumns?: ReadonlySet<string> | undefined;
 }
 
 const timeBytes = 8;
@@ -93,8 +98,9 @@ export async function readSpanPage(view: SearchOptions, request: SpanPageRequest
     encoding.omitsRecords === true ? await describeOmittedRecords(view, listTraceIds(page.spans), time) : [];
   return {
     ...page,
+    filledColumns: encoding.filledColumns,
     warnings: [...page.warnings, ...omissions, ...(oddTraceId === undefined ? [] : [describeSharedSpanId(oddTraceId)])],
-    gaps: mergeGaps(view.findRangeGaps?.(time) ?? [], end.gaps, timeouts),
+    gaps: mergeGaps(view.findRangeGaps?.(time, traces) ?? [], end.gaps, timeouts),
   };
 }
 

@@ -73,6 +73,8 @@ export interface JoinSource {
   /** Finds the partly expired traces of a set. Resolves with false if there may be more. */
   findExpired(among: TraceIdSet, sink: TraceSink, deadlineMs: number): Promise<boolean>;
   readTrace(traceId: Uint8Array): Promise<WholeTrace>;
+  /** Whether a trace with these spans may have lost others, although `WholeTrace.gaps` is empty. Returns a job. */
+  mayLackSpans?(spans: readonly SpanSlice[]): Generator<void, boolean, void>;
 }
 
 export type SpanRequest = Pick<FindRequest, 'condition' | 'time' | 'deadlineMs'> & { readonly among: TraceIdSet };

@@ -8,7 +8,12 @@ import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { readTenant } from '../../otlp/provenance.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
-import { createGroupValueReader, type RootValueReader, type SpanGroupValues } from '../aggregate/group-values.ts';
+import {
+  createGroupValueReader,
+  type GroupValueReader,
+  type RootValueReader,
+  type SpanGroupValues,
+} from '../aggregate/group-values.ts';
 import { formatGroupKey, type GroupKey, selectKeyRecords } from '../language/group-key.ts';
 import type { SpanCondition } from '../language/query.ts';
 import { type SpanSlice, type SpanVisitor, visitEachSpan } from '../scan/span-slice.ts';
@@ -28,6 +33,8 @@ interface RootObserver {
   readonly onCaveat?: (caveat: string) => void;
   /** Called when `read` uses the root of another tenant. */
   readonly onForeignRoot?: () => void;
+  /** Replaces the reader of group values. Columns have only those, so the roots are then read whole. */
+  readonly createReader?: (key: GroupKey) => Pick<GroupValueReader, 'read'>;
 }
 
 interface RootSpan {
@@ -76,7 +83,7 @@ export class RootValues {
     this.keys = keys;
     this.records = selectKeyRecords(keys);
     this.#names = keys.map(formatGroupKey);
-    this.#readers = keys.map((key) => createGroupValueReader(key));
+    this.#readers = keys.map((key) => observer.createReader?.(key) ?? createGroupValueReader(key));
     this.observer = observer;
   }
 

@@ -77,7 +77,7 @@ export async function scanMatchingSpans(
 
   /** Most traces have one root, whose values workers can read and substitute. */
   async function scanRowsByColumns(table: TraceTable, rows: Uint32Array, values: RootValues): Promise<Uint32Array> {
-    const canUseColumns = view.remote === undefined;
+    const canUseColumns = view.remote === undefined && values.observer.createReader === undefined;
     const found = canUseColumns ? await findSingleRoots(view, table, rows, values) : null;
     if (found === null) return scanRowsWithRoots(table, rows, values);
     if (found.single.length > 0) await scanRows(table, found.single);

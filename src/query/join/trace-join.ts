@@ -146,8 +146,10 @@ class TraceJoin {
 
   *#evaluate(ids: readonly Uint8Array[], traces: readonly WholeTrace[]): Generator<void, void, void> {
     const { whole, proof, refutation } = this.#matchers;
-    for (const [position, { spans: extractSpans, gaps }] of traces.entries()) {
-      const spans = yield* extractSpans;
+    for (const [position, trace] of traces.entries()) {
+      const spans = yield* trace.spans;
+      const isUnmarked = trace.gaps.length === 0 && (yield* this.#source.mayLackSpans?.(spans) ?? []) === true;
+      const gaps: readonly Gap[] = isUnmarked ? [{ kind: 'expired' }] : trace.gaps;
       const matcher = gaps.length === 0 ? whole : proof;
       yield* matcher.evaluate(spans, this.#view.onOmittedRecords);
       if (matcher.rank !== null) yield* this.#visitor.visitTrace(spans, ids[position] as Uint8Array, gaps);
@@ -160,7 +162,7 @@ class TraceJoin {
 }
 
 /** Returns a condition that holds for some spans of a trace only if the query holds whatever its other spans are. */
-function toMonotoneCondition(query: TraceCondition): TraceCondition {
+export function toMonotoneCondition(query: TraceCondition): TraceCondition {
   if ('operands' in query) return { kind: query.kind, operands: query.operands.map(toMonotoneCondition) };
   const isMonotone = query.kind === 'duration' ? query.operator.startsWith('>') : query.kind === 'some';
   return isMonotone ? query : { kind: 'or', operands: [] };

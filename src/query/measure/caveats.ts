@@ -21,6 +21,9 @@ export const caveats = {
   unpricedCalls: 'unpriced-calls',
   /** A span would be in too many groups, or their keys would be too long. It is in none. */
   oversizedSpans: 'oversized-spans',
+  /** Only in a hash partition of the groups, whose rows do not show this: a span is in no group, or in several. */
+  ungroupedSpans: 'ungrouped-spans',
+  overlappingGroups: 'overlapping-groups',
   /** A key was read from a root span in another tenant than that of the measured span. */
   foreignRoots: 'foreign-roots',
   /** A part of the table comes from release 1.0.0. */

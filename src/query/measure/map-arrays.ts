@@ -11,12 +11,16 @@ import { type AttributeList, relateKey } from '../filter/attribute-name.ts';
 
 const bodyKeyBytes = Buffer.from(bodyKey);
 
+const hasSeveralMaps = (keyValues: readonly Uint8Array[]): boolean => countMaps(keyValues) > 1;
+
 export class MapArrayFinder {
   readonly #names: readonly Uint8Array[];
+  readonly #isArray: typeof hasSeveralMaps;
   readonly #verdictsByScope = new WeakMap<BlockScope, boolean>();
 
   /** `names` are those of the possible arrays, such as `items` for `items.cents`. */
-  constructor(names: readonly string[]) {
+  constructor(names: readonly string[], isArray = hasSeveralMaps) {
+    this.#isArray = isArray;
     this.#names = names.map((name) => Buffer.from(name));
   }
 
@@ -37,9 +41,9 @@ export class MapArrayFinder {
       const [start, end] = [attributes.start[index] as number, attributes.end[index] as number];
       const isBody = relateKey(bodyKeyBytes, bytes, start, end) === 'equal';
       for (const name of this.#names) {
-        if (isBody && countMaps(findEncodedBodyEntries(bytes.subarray(start, end), name)) > 1) return true;
+        if (isBody && this.#isArray(findEncodedBodyEntries(bytes.subarray(start, end), name))) return true;
         if (relateKey(name, bytes, start, end) === 'unrelated') continue;
-        if (countMaps(findNamedEntries([bytes.subarray(start, end)], name, 'last')) > 1) return true;
+        if (this.#isArray(findNamedEntries([bytes.subarray(start, end)], name, 'last'))) return true;
       }
     }
     return false;

@@ -147,6 +147,8 @@ export class MeasureTable {
     if (isOneGroup && filter === null) return [rows.addRow(values, step)];
     const allGroups = listGroupKeys(values);
     if (allGroups === null) this.caveats.add(caveats.oversizedSpans);
+    if (filter !== null && this.plan.rowPartition !== null && allGroups?.length !== 1)
+      this.caveats.add((allGroups ?? []).length === 0 ? caveats.ungroupedSpans : caveats.overlappingGroups);
     const groups = (allGroups ?? []).filter((key) => filter?.(key) ?? true);
     if (this.isRanking)
       return groups.map((key) =>

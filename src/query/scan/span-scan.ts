@@ -15,7 +15,7 @@ import { compilePruner, type Pruner } from '../filter/pruning.ts';
 import { compileSpanCondition, type ScopeMatcher, type SpanMatcher } from '../filter/span-matcher.ts';
 import { toStoredRecordCondition } from '../filter/stored-record-condition.ts';
 import { assertRecordsJoined } from '../joined-records.ts';
-import type { SpanCondition } from '../language/query.ts';
+import type { SpanCondition, TraceCondition } from '../language/query.ts';
 import { toRecordCondition, withoutRecordTests } from '../language/record-condition.ts';
 import type { ReadView, ScanWindow, ViewWindow } from '../read-view.ts';
 import { toPortableCondition } from '../tasks/portable-condition.ts';
@@ -348,8 +348,8 @@ export interface ArchivedSpans {
     sink: SpanSink,
     isDone?: () => boolean,
   ) => Promise<ScanEnd>;
-  /** Some spans that arrived before this time have expired from both. 0 if none has. */
-  readonly getRetainedFromMs: () => number;
+  /** Some matching spans that arrived before this time may have expired from both. 0 if none has. */
+  readonly getRetainedFromMs: (time: TimeRangeNs, traces: TraceCondition) => number;
   readonly mayHaveRecords: (spanTime: TimeRangeNs) => boolean;
 }
 

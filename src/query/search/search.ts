@@ -39,6 +39,7 @@ import {
   type TimeRangeNs,
   toRecordTimeRange,
 } from '../time-range.ts';
+import type { PartialTraceFilter, PartialTraceTest } from './partial-traces.ts';
 import { restoreDrivingPredicate, ensureRanked } from './ranking.ts';
 import { type SearchEffort, SearchJoin } from './search-join.ts';
 import { planSearch, type SearchPlan } from './search-plan.ts';
@@ -85,12 +86,15 @@ export interface SearchOptions extends ReadView {
     rankNs: bigint,
     time: TimeRangeNs,
   ) => Iterable<void, boolean | void>;
+  /** Without it, a partly expired trace is judged by its remaining spans. */
+  readonly partialTraces?: PartialTraceFilter | undefined;
   /** Replaces `deadlineMs` while the page has no results, because each page repeats some of the work. */
   readonly emptyPageDeadlineMs?: number;
   /**
    * Reports whether part of `time` has expired. Call it after searching `time`: a gateway derives it from responses.
+   * With `traces`, the expiry of other traces from the archive is not a gap.
    */
-  readonly findRangeGaps?: (time: TimeRangeNs) => readonly Gap[];
+  readonly findRangeGaps?: (time: TimeRangeNs, traces?: TraceCondition) => readonly Gap[];
 }
 
 export interface SearchEnd {
@@ -200,6 +204,7 @@ class SearchRun {
   /** The range that is scanned for the driving predicate. */
   readonly #scanTime: TimeRangeNs;
   readonly #traceMatcher: TraceMatcher;
+  readonly #loadPartialTraceTest: ReturnType<PartialTraceFilter['compile']>;
   readonly #blockCache: OpenBlockCache;
   readonly #queue = new BestFirstQueue<QueueItem>();
   /** The highest bound with which each trace ID has been queued. */
@@ -229,6 +234,7 @@ class SearchRun {
         ? splitByTraceIds(drivingPredicate.spans)
         : { ids: [], residual: drivingPredicate.spans };
     this.#traceMatcher = new TraceMatcher(condition, time);
+    this.#loadPartialTraceTest = options.partialTraces?.compile(condition) ?? null;
     this.#blockCache = new OpenBlockCache(options.codec);
     for (const id of ids) this.#addTrace(Buffer.from(id, 'hex').toString('latin1'), this.#scanTime.toNs);
     if (residual === null) return;
@@ -491,12 +497,15 @@ class SearchRun {
     const spans = await Promise.all(
       pendingItems.map(({ id }) => readTraceSpans(this.#options, Buffer.from(id, 'latin1'), this.#blockCache)),
     );
-    await this.#options.executor.run(this.#evaluateTraces(pendingItems, spans));
+    const loadTest = this.#loadPartialTraceTest;
+    const tests = loadTest && (await Promise.all(pendingItems.map(({ id }) => loadTest(Buffer.from(id, 'latin1')))));
+    await this.#options.executor.run(this.#evaluateTraces(pendingItems, spans, tests ?? []));
   }
 
   *#evaluateTraces(
     items: readonly TraceItem[],
     spanReaders: readonly Generator<void, SpanSlice[], void>[],
+    partialTraceTests: readonly PartialTraceTest[],
   ): Generator<void, void, void> {
     const matcher = this.#traceMatcher;
     for (const [index, { id, boundNs: newestMatchNs }] of items.entries()) {
@@ -507,6 +516,7 @@ class SearchRun {
       this.#effort.newestNs ??= newestMatchNs;
       this.#effort[boundNs === null ? 'rejectedCount' : 'matchCount'] += 1;
       if (boundNs === null || !this.#isAfterCursor(boundNs, traceId.toString('hex'))) continue;
+      if ((yield* partialTraceTests[index]?.(spans) ?? []) === true) continue;
       const summary = matcher.summarize(traceId.toString('hex'));
       if (
         (yield* this.#options.visit?.(summary.traceId, spans, this.#clamp(boundNs), this.#request.time) ?? []) === false

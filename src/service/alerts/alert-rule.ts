@@ -49,6 +49,8 @@ export interface ThresholdRule extends BaseRule, Threshold {
 export type AlertRule = TraceRule | ThresholdRule;
 
 export interface RuleSet {
+  /** The findings about the file as a whole. */
+  readonly warnings?: readonly string[];
   /** The base URL of the web UI, for links. */
   readonly url: string | null;
   readonly rules: readonly AlertRule[];

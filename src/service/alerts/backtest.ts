@@ -1,10 +1,11 @@
 /** Runs the evaluation of a rule over past data, without writing anything. */
 import type { AlertBacktest, AlertTransition } from '../../common/alert-types.ts';
-import { formatLongDuration, pluralize } from '../../common/format.ts';
-import type { Gap } from '../../common/gaps.ts';
+import { formatCount, formatLongDuration, pluralize } from '../../common/format.ts';
+import { describeGaps, type Gap, mergeGaps } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { sleep } from '../../platform/timers.ts';
-import type { TimeRangeMs } from '../../query/time-range.ts';
+import { type TimeRangeMs, toTimeRangeNs } from '../../query/time-range.ts';
+import { measureSpans } from '../measure-spans.ts';
 import { AlertLog } from './alert-log.ts';
 import { describeFailure, type ThresholdSource } from './alert-round.ts';
 import {
@@ -15,8 +16,9 @@ import {
   type TraceRule,
 } from './alert-rule.ts';
 import { createThresholdState, isOpen, type RuleState, type TriggerCursor } from './alert-state.ts';
+import { evaluateLateTriggers } from './late-triggers.ts';
 import { findPendingSpans, type PendingSpans } from './long-spans.ts';
-import { MissedSpans } from './missed-spans.ts';
+import { formatLateCount, MissedSpans } from './missed-spans.ts';
 import { listCoverageWarnings } from './rule-status.ts';
 import { applyMeasurement } from './threshold-evaluation.ts';
 import { hasBatchThrough, TriggerReader, type TriggerVisit } from './trigger-reader.ts';
@@ -38,6 +40,8 @@ interface Findings {
   readonly coverage: RuleState['coverage'];
   /** Whether no window with spans has reached `min_count`. */
   hasTooFew?: boolean;
+  /** For a threshold rule: the matching spans that started in any of its windows. */
+  spanCount?: number;
 }
 
 const timeoutGap: Gap = { kind: 'not-searched', reason: 'time' };
@@ -72,6 +76,7 @@ export async function backtestRule(rule: AlertRule, options: BacktestOptions): P
     kind,
     fired,
     ...coverage,
+    summary: isVisible ? summarize(rule, findings) : 'Examined nothing.',
     warnings: isVisible ? [...listCoverageWarnings(rule, coverage, findings.hasTooFew), ...nameWarnings] : [],
     values: findings.values,
     skipped,
@@ -79,12 +84,26 @@ export async function backtestRule(rule: AlertRule, options: BacktestOptions): P
   };
 }
 
+/** `examined` describes a single window of a threshold rule, and `late` has a cap. This names what was covered. */
+function summarize(rule: AlertRule, { coverage: { examined, late }, values, spanCount }: Findings): string {
+  if (rule.kind === 'trace') {
+    const arrivals = `Examined ${pluralize(examined - late, 'trigger')} that arrived in the time range`;
+    return late === 0
+      ? `${arrivals}.`
+      : `${arrivals}, and ${formatCount(late)} that started in it but arrived later, whose traces were judged as they are now.`;
+  }
+  const windows = pluralize(values.length, 'window');
+  const spans = spanCount === undefined ? windows : `${pluralize(spanCount, 'span')} in ${windows}`;
+  const lateText = late === 0 ? '' : `, including ${formatLateCount(late)} that arrived late`;
+  return `Examined ${spans}${lateText}.`;
+}
+
 const formatLength = (durationMs: number): string => formatLongDuration(Math.max(60, Math.ceil(durationMs / 1_000)));
 
 const describeTimeout = (remainingMs: number): string =>
   `the test timed out before the last ${formatLength(remainingMs)} of the time range: narrow the range`;
 
-/** Covers the triggers that arrived in the time range and whose deadlines have passed. */
+/** Covers the triggers that arrived in the time range and whose deadlines have passed, and those imported into it. */
 async function backtestTraces(
   rule: TraceRule,
   log: AlertLog,
@@ -114,6 +133,20 @@ async function backtestTraces(
   }
   if (cursor.index < lastIndex)
     skipped.push([timeoutGap, describeTimeout(toMs - (await log.readTimeMs(cursor.index + 1)))]);
+  const starts = { fromMs, toMs: Math.min(toMs, nowMs - rule.afterMs) };
+  const late = await evaluateLateTriggers(rule, log, { starts, afterIndex: lastIndex, getRemainingMs });
+  const firedIds = new Set(transitions.map(({ traceId }) => traceId));
+  for (const [traceId, startMs] of late.firings)
+    if (!firedIds.has(traceId))
+      transitions.push({ alert, tenant, state: 'firing', timeMs: startMs + rule.afterMs, traceId });
+  coverage.examined += late.count;
+  coverage.late = late.count;
+  if (late.count > 0) coverage.lastSeenAtMs = Math.max(coverage.lastSeenAtMs ?? 0, late.lastStartMs);
+  for (const gap of mergeGaps(late.gaps))
+    skipped.push([
+      gap,
+      `some triggers that arrived later were not evaluated. ${describeGaps([gap], 'time range').join(' ')}`,
+    ]);
   if (incompleteIds.size > 0)
     skipped.push([omissionGap, `${pluralize(incompleteIds.size, 'trace')} could not be read in full`]);
 }
@@ -174,6 +207,13 @@ async function backtestThreshold(rule: ThresholdRule, options: BacktestOptions, 
     } catch (error) {
       failures.push(describeFailure(error));
     }
+  }
+  if (getRemainingMs() > 0) {
+    const request = { traces: rule.traces, time: toTimeRangeNs(starts), measures: [{ kind: 'count' }] } as const;
+    // The count is only a description, so its failure must not end the test.
+    const { result } = (await measureSpans(reads, 'stale', request).catch(() => null)) ?? {};
+    if (result?.notSearched.every(({ reason }) => reason !== 'timeout') === true)
+      findings.spanCount = result.total.spans;
   }
   if (failures.length > 0)
     skipped.push([omissionGap, `${pluralize(failures.length, 'evaluation')} failed: ${failures.at(-1)}`]);

@@ -26,9 +26,13 @@ export interface MovedSpan {
 
 const maxMovedSpans = 200_000;
 /** A flushed backlog can have millions of spans. Beyond this number, a scan reads only those that may be moved. */
-const maxCountedLateSpans = 100_000;
+export const maxCountedLateSpans = 100_000;
 const chunksPerWindow = 12;
 const blocksPerVisit = 16;
+
+/** Marks a count that may have reached its cap. */
+export const formatLateCount = (count: number): string =>
+  `${count >= maxCountedLateSpans ? 'at least ' : ''}${formatCount(count)}`;
 
 export const toSpanKey = (bytes: Uint8Array, { startNs, spanIdOffset }: SpanFields): string =>
   `${startNs} ${Buffer.from(bytes.subarray(spanIdOffset, spanIdOffset + spanIdBytes)).toString('hex')}`;

@@ -3,6 +3,7 @@ import type { AlertCoverage, AlertGroupStatus, AlertRuleStatus } from '../../com
 import { formatCount, pluralize } from '../../common/format.ts';
 import type { AlertRule, ThresholdRule } from './alert-rule.ts';
 import { isOpen, listAlerts, listSeries, type RuleState, type ThresholdRuleState } from './alert-state.ts';
+import { maxCountedLateSpans } from './missed-spans.ts';
 import { countOverflow } from './trace-alerts.ts';
 import { formatMeasuredValue } from './window-measurement.ts';
 
@@ -36,7 +37,7 @@ export function listCoverageWarnings(rule: AlertRule, coverage: AlertCoverage, h
     );
   if (late > 0)
     warnings.push(
-      `${pluralize(late, 'span')} arrived too late for a running rule to count them: raise \`after\` if that is usual.`,
+      `${late >= maxCountedLateSpans ? 'At least ' : ''}${pluralize(late, 'span')} arrived too late for a running rule to count them: raise \`after\` if that is usual.`,
     );
   return warnings;
 }

@@ -10,6 +10,7 @@ import { limits } from '../../common/limits.ts';
 import { formatMeasure, getMeasureUnit, isAmount, type SpanMeasure } from '../../common/measures.ts';
 import { allCalls, toCallSelection } from '../../query/analysis/agent-usage.ts';
 import type { CallCostEstimator } from '../../query/analysis/trace-calls.ts';
+import { parseGroupKey } from '../../query/language/group-key.ts';
 import { hasOnlySpanConditions, narrowQuery } from '../../query/language/query-rewrites.ts';
 import { matchAttribute } from '../../query/language/query.ts';
 import { toTimeRangeNs } from '../../query/time-range.ts';
@@ -108,8 +109,14 @@ async function measureGroups(rule: ThresholdRule, request: WindowRequest): Promi
       low !== high || (!low && mayHideAlert) ? 'unknown' : low ? 'exceeded' : isUnread ? 'no-data' : 'within';
     return { details: { ...details, ...(unpricedCalls !== undefined && { unpricedCalls }) }, outcome };
   };
+  // A field is empty if its spans lack it. An attribute can be empty or absent, and those are two groups.
   const toGroup = (key: readonly (string | null)[]): AlertGroup =>
-    Object.fromEntries(by.flatMap((name, position) => (key[position] ? [[name, key[position]]] : [])));
+    Object.fromEntries(
+      by.flatMap((name, position) => {
+        const value = key[position] ?? null;
+        return value === null || (value === '' && 'field' in parseGroupKey(name)) ? [] : [[name, value]];
+      }),
+    );
   const isUnpriced = Boolean(unpricedCalls) && [total, ...result.groups].some(({ values }) => values[0] === null);
   const rows = by.length === 0 ? [{ ...total, key: [] }] : result.groups;
   const readings = rows.map((row) => ({ group: toGroup(row.key), ...read(row) }));

@@ -189,6 +189,7 @@ export async function* readSearchPages(
       ...criteria,
       ...options,
       after: pageToken,
+      includesPartialTraces: true,
       timeBudgetMs: includesArchive ? limits.archiveSearchMs / 2 : limits.searchStreamMs,
       ...(includesArchive && { archive: signal }),
     };

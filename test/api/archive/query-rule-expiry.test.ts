@@ -86,6 +86,16 @@ test.each(['traces', 'aggregate'])('/%s reports that the old range is thinned, a
   expect([await getGaps(pastMs - hourMs), await getGaps(Date.now() - hourMs)]).toEqual(['expired', null]);
 });
 
+test.each(['traces', 'aggregate', 'export/spans', 'export/groups'])(
+  '/%s has no gap for the traces of the rule',
+  async (route) => {
+    const parameters = new URLSearchParams({ archive: 'true', q: 'payment.id=*', from: String(pastMs - hourMs) });
+    const response = await fetch(`${node.url}/api/v1/${route}?${String(parameters)}`);
+    expect([response.status, response.headers.get('quorate-gaps')]).toEqual([200, null]);
+    expect(await response.text()).not.toContain('expired');
+  },
+);
+
 test('an aggregation counts each remaining span once', async () => {
   const parameters = { archive: 'true', measure: 'count', from: new Date(pastMs - hourMs).toISOString() };
   expect(await getJson(`${node.url}/api/v1/aggregate`, parameters)).toMatchObject({ total: { spans: 5 } });

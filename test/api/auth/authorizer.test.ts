@@ -121,6 +121,7 @@ test('every route and gRPC method declares the expected role', () => {
     'GET /api/v1/aggregate': 'read',
     'GET /api/v1/export/spans': 'read',
     'GET /api/v1/export/groups': 'read',
+    'GET /api/v1/query-warnings': 'read',
     'POST /api/v1/traces/join': 'read',
     'GET /api/v1/map': 'read',
     'GET /api/v1/changes': 'read',

@@ -112,7 +112,9 @@ describe.each(['node', 'gateway'])('on a %s', (target) => {
       isComplete: false,
       notSearched: [{ fromMs: from, toMs: trimmedMs, reason: 'expired' }],
     });
-    expect([total.spans, total.series?.[0]?.at(0), total.series?.[0]?.at(-1)]).toEqual([1, null, 0]);
+    // A gateway cannot rule out that a trace from the expired time has lost its failed span.
+    const spans = target === 'gateway' && q !== '' ? 0 : 1;
+    expect([total.spans, total.series?.[0]?.at(0), total.series?.[0]?.at(-1)]).toEqual([spans, null, 0]);
   });
 });
 

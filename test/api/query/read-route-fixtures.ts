@@ -214,6 +214,7 @@ export const requestsByRoute: Readonly<Record<string, readonly string[]>> = {
     `format=otlp&${query}`,
   ]),
   'GET /api/v1/export/groups': queries.map((query) => `by=service&by=user&measure=traces&measure=max&${query}`),
+  'GET /api/v1/query-warnings': queries,
   'GET /api/v1/traces/differences': [
     toQueryString('error'),
     toQueryString('user=ada1'),

@@ -64,7 +64,7 @@ test('an export warns about copies only if they have the same tenant, service an
   for (const tenant of ['a', 'b']) await sendSpans(node.url, [twin], asClient('ops', tenant));
   // Zipkin gives the client and the server side of a call the same ID.
   await sendSpans(node.url, [{ ...twin, kind: 2 }], asClient('ops', 'a'));
-  expect(await exportLines('twin')).toContain('{"rows":3,"isComplete":true,"warnings":[]');
+  expect(await exportLines('twin')).toMatch(/"rows":3,"isComplete":true,"warnings":\["No span [^"]*root.user[^"]*"\]/);
   await sendSpans(node.url, [{ ...twin, values: { cents: 9 } }], asClient('ops', 'a'));
   expect(await exportLines('twin')).toMatch(/"rows":4,"isComplete":true,.*sent several times/);
 });

@@ -3,18 +3,20 @@ import { useSignal } from '@preact/signals';
 import { useState } from 'preact/hooks';
 import type { WithOptional } from '../../../src/api/v1/client-types.ts';
 import type { AlertBacktest, AlertCoverage, AlertTestResponse } from '../../../src/common/alert-types.ts';
+import { isRangeName } from '../../../src/common/calendar.ts';
 import { getMeasureUnit } from '../../../src/common/measures.ts';
 import { tenantHeader } from '../../../src/common/tenants.ts';
 import { minuteMs } from '../../../src/common/units.ts';
 import { drawLine } from '../../charts/draw-line.ts';
 import { type ChartCursor, type PlotArea, TimeChart } from '../../charts/time-chart.tsx';
 import { buildSignedAxis } from '../../charts/value-axis.ts';
-import { formatClock, pluralize } from '../../format.ts';
+import { capitalize, formatClock, pluralize } from '../../format.ts';
 import { runLongQuery } from '../../long-query.ts';
+import { currentLocation } from '../../router.ts';
 import { settings } from '../../settings.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { EmptyState } from '../../shared/layout.tsx';
-import { defaultPreset, periodOptions } from '../../shared/period.ts';
+import { getPeriod, periodOptions, type PeriodPreset } from '../../shared/period.ts';
 import { SegmentedControl } from '../../shared/segmented-control.tsx';
 import { QueryProgress } from '../../shared/query-progress.tsx';
 import { useLongQuery } from '../../shared/use-long-query.ts';
@@ -27,13 +29,29 @@ import { parseThresholdLimit } from './rule-draft.ts';
 
 const typingPauseMs = 500;
 
+const calendarOptions = [
+  { value: 'yesterday', label: 'Yesterday', title: 'Yesterday' },
+  { value: 'last-week', label: 'Last week', title: 'Last week, from Monday' },
+] as const;
+
+/** `page` is the absolute or calendar range of the page behind the dialog. */
+type PeriodChoice = PeriodPreset | (typeof calendarOptions)[number]['value'] | 'page';
+
 export function Backtest({ yaml, tenant, threshold }: Readonly<Record<'yaml' | 'tenant' | 'threshold', string>>) {
-  const [preset, setPreset] = useState(defaultPreset);
-  const request = useLongQuery(`${preset} ${yaml}`, async (control) => {
+  const page = getPeriod(currentLocation.value);
+  const [choice, setChoice] = useState<PeriodChoice>(page.last ?? 'page');
+  const pageOption = { value: 'page', label: 'Page', title: capitalize(page.label) } as const;
+  const choices = [...(page.last === null ? [pageOption] : []), ...periodOptions, ...calendarOptions];
+  const getParameters = (): Readonly<Record<string, string>> => {
+    if (choice === 'page') return page.getParameters();
+    if (!isRangeName(choice)) return { from: `now-${choice}` };
+    return getPeriod({ path: '', parameters: { range: choice } }).getParameters();
+  };
+  const request = useLongQuery(`${choice} ${yaml}`, async (control) => {
     await debounce(control.signal, typingPauseMs);
     const headers = { 'content-type': 'application/json', [tenantHeader]: encodeURIComponent(tenant) };
     const options = { method: 'POST', headers, body: JSON.stringify({ rules: yaml }) };
-    return fetchFromCells('/api/v1/alerts/test', { from: `now-${preset}` }, (path) =>
+    return fetchFromCells('/api/v1/alerts/test', getParameters(), (path) =>
       runLongQuery<AlertTestResponse>(path, control, options),
     );
   });
@@ -42,7 +60,7 @@ export function Backtest({ yaml, tenant, threshold }: Readonly<Record<'yaml' | '
     <section class="backtest" aria-label="Backtest">
       <div class="rule-row">
         <h3>Backtest</h3>
-        <SegmentedControl label="Backtest period" options={periodOptions} value={preset} onChange={setPreset} />
+        <SegmentedControl label="Backtest period" options={choices} value={choice} onChange={setChoice} />
       </div>
       <QueryProgress queries={[request]} />
       {error !== null ? (
@@ -99,7 +117,8 @@ function BacktestResult({ rule, threshold, cellLabel }: ResultProps & { readonly
       </p>
       {rule.examined === undefined || (rule.examined === 0 && rule.fired === 0) ? null : (
         <p class="quiet">
-          Examined {formatExamined(rule.examined, rule.kind, threshold)}. <CoverageLosses {...rule} />
+          {rule.summary ?? `Examined ${formatExamined(rule.examined, rule.kind, threshold)}.`}{' '}
+          <CoverageLosses {...rule} {...(rule.summary !== undefined && { late: 0 })} />
         </p>
       )}
       <RuleWarnings warnings={[...(rule.warnings ?? []), ...rule.skipped]} />

@@ -1,4 +1,5 @@
 /** Downloads all groups of an Explore result, with their totals or their time series. */
+import type { TableFormat } from '../../../src/common/export-stream.ts';
 import { buildRequestPath } from '../../api.ts';
 import { formatTime } from '../../format.ts';
 import { settings } from '../../settings.ts';
@@ -7,7 +8,11 @@ import { getZoneName } from '../../shared/period.ts';
 import { toTimeParameters } from './explore-rows.ts';
 import { type ExploreResult, formatListParameters, formatStep } from './fetch-result.ts';
 
-export function downloadResult(result: ExploreResult, includesSeries: boolean): Promise<void> {
+export function downloadResult(
+  result: ExploreResult,
+  includesSeries: boolean,
+  format: TableFormat = 'csv',
+): Promise<void> {
   const { query, range } = result;
   const { q, over, upTo, sort, order, estimate } = query;
   const time = {
@@ -15,7 +20,16 @@ export function downloadResult(result: ExploreResult, includesSeries: boolean): 
     timeZone: getZoneName(),
     step: includesSeries ? formatStep(result) : null,
   };
-  const path = buildRequestPath('/api/v1/export/groups', { q, over, upTo, sort, order, estimate, ...time });
+  const path = buildRequestPath('/api/v1/export/groups', {
+    q,
+    over,
+    upTo,
+    sort,
+    order,
+    estimate,
+    ...time,
+    format: format === 'csv' ? null : format,
+  });
   const name = `explore ${formatTime(range.from, settings.peek().zone, { date: true, fraction: false })}`;
-  return download(name, 'csv', (control) => fetchExport(`${path}&${formatListParameters(query)}`, control));
+  return download(name, format, (control) => fetchExport(`${path}&${formatListParameters(query)}`, control));
 }

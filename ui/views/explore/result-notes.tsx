@@ -42,14 +42,13 @@ export function ResultWarnings({ response, comparison, comparisonError }: Explor
   );
   const earlier = comparison?.response;
   const overlap = describeGroupOverlap(response);
+  const warnings = response.warnings.filter((warning) => warning !== overlap);
   return (
     <>
       {response.isComplete || response.isPart === true
         ? null
-        : renderWarning('This result is incomplete.', response.warnings, true)}
-      {response.isComplete && response.warnings.length > 0
-        ? renderWarning('Some values are uncertain.', response.warnings)
-        : null}
+        : renderWarning('This result is incomplete.', warnings, true)}
+      {response.isComplete && warnings.length > 0 ? renderWarning('Some values are uncertain.', warnings) : null}
       {overlap === null ? null : <p class="notice quiet">{overlap}</p>}
       {earlier?.isComplete === false
         ? renderWarning('The comparison period is incomplete.', earlier.warnings, true)

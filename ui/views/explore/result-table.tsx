@@ -49,6 +49,9 @@ export function ResultTable({ result, rows, activeId, bodyRef }: ResultTableProp
       <button title="The totals of all groups" onClick={() => void downloadResult(result, false)}>
         Download CSV
       </button>
+      <button title="The totals of all groups, as xlsx" onClick={() => void downloadResult(result, false, 'xlsx')}>
+        Download for Excel
+      </button>
       <button title="All groups in each step, as CSV" onClick={() => void downloadResult(result, true)}>
         Download time series
       </button>

@@ -1,7 +1,8 @@
 /** Downloads all results of a search: the listed traces or spans as CSV or JSON, or the matching spans as OTLP. */
 import type { RankedTrace } from '../../../src/common/api-types.ts';
 import { formatCsv } from '../../../src/common/csv.ts';
-import { describeGaps, type Gap, isPermanentGap, mergeGaps } from '../../../src/common/gaps.ts';
+import { exportFileTypes, type ExportFormat } from '../../../src/common/export-stream.ts';
+import { describeGaps, type Gap, isCompleteDespite, mergeGaps } from '../../../src/common/gaps.ts';
 import { formatZonedIsoTime } from '../../../src/common/time-zone.ts';
 import { buildRequestPath } from '../../api.ts';
 import { toMs } from '../../format.ts';
@@ -19,19 +20,20 @@ const spanColumns = ['start', 'service', 'operation', 'duration_ms', 'failed', '
 
 type FileFormat = 'csv' | 'json';
 
-export function downloadList(criteria: SearchCriteria, format: FileFormat | 'otlp'): Promise<void> {
+export function downloadList(criteria: SearchCriteria, format: FileFormat | 'otlp' | 'xlsx'): Promise<void> {
   const { isSpanList = false, includesArchive = false } = criteria;
-  const name = `${isSpanList || format === 'otlp' ? 'spans' : 'traces'} ${new Date().toISOString().slice(0, 19)}`;
-  // The export route is much faster than a search, but does not read the archive.
-  if (format === 'otlp' || (format === 'csv' && isSpanList && !includesArchive))
-    return download(name, format === 'csv' ? format : 'jsonl', (control) =>
+  const isExport = format === 'otlp' || format === 'xlsx';
+  const name = `${isSpanList || isExport ? 'spans' : 'traces'} ${new Date().toISOString().slice(0, 19)}`;
+  // The export route is much faster than a search, but not every query and gateway allows it to read the archive.
+  if (isExport || (format === 'csv' && isSpanList && !includesArchive))
+    return download(name, exportFileTypes[format].extension, (control) =>
       fetchExport(buildExportPath(criteria, format), control),
     );
   return download(name, format, (control) => fetchList(criteria, format, control));
 }
 
-function buildExportPath(criteria: SearchCriteria, format: 'csv' | 'otlp'): string {
-  const { q, from, over, upTo } = buildSearchParameters(criteria);
+function buildExportPath(criteria: SearchCriteria, format: ExportFormat): string {
+  const { q, from, over, upTo, archive } = buildSearchParameters(criteria);
   const path = buildRequestPath('/api/v1/export/spans', {
     q,
     from,
@@ -39,9 +41,10 @@ function buildExportPath(criteria: SearchCriteria, format: 'csv' | 'otlp'): stri
     over,
     upTo,
     format,
+    archive,
     timeZone: getZoneName(),
   });
-  const columns = format === 'csv' ? [...spanColumns, ...parseColumns(criteria)] : [];
+  const columns = format === 'otlp' ? [] : [...spanColumns, ...parseColumns(criteria)];
   return path + columns.map((name) => `&column=${encodeURIComponent(name)}`).join('');
 }
 
@@ -56,6 +59,7 @@ async function fetchList(
   const parameters = { ...search, order: null, limit: maxPageSize, matching: isSpanList ? maxPageSize : null };
   const traces: RankedTrace[] = [];
   let gaps: readonly Gap[] = [];
+  const queryWarnings: string[] = [];
   let trailer: PageTrailer | null = null;
   while (trailer?.next !== null) {
     const path: string = buildRequestPath('/api/v1/traces', { ...parameters, after: trailer?.next });
@@ -63,6 +67,7 @@ async function fetchList(
       signal: control.signal,
     });
     trailer = page.body;
+    queryWarnings.push(...(page.body.warnings ?? []));
     traces.push(...(page.body.traces ?? []));
     // A page that has timed out is continued by the next one.
     const pageGaps = page.gaps.filter(({ kind }) => kind !== 'more-pages' && kind !== 'not-searched');
@@ -75,14 +80,14 @@ async function fetchList(
       ? ['Some traces have more matching spans than a search returns.']
       : []),
   ];
-  const isUnbounded = (search['from'] ?? parseLastCondition(criteria.q)) === null;
+  const hasStart = (search['from'] ?? parseLastCondition(criteria.q)) !== null;
   const text = isSpanList
     ? serializeSpans(rankSpans(traces, order, false), format, criteria)
     : serializeTraces(sortTraces(traces, order), format, criteria);
   return {
     parts: [text],
-    isComplete: omissions.length === 0 && gaps.every((gap) => isUnbounded && isPermanentGap(gap)),
-    warnings: [...omissions, ...describeGaps(gaps, 'time range')],
+    isComplete: omissions.length === 0 && isCompleteDespite(gaps, { hasStart }),
+    warnings: [...omissions, ...describeGaps(gaps, 'time range'), ...queryWarnings],
   };
 }
 

@@ -32,6 +32,7 @@ export function describeSearchCoverage(
     sentences.push(
       `The list is incomplete: ${pluralize(skippedFileNames.length, 'archive file', 'archive files')} could not be read (${skippedFileNames[0]}${skippedFileNames.length > 1 ? ' and others' : ''}).`,
     );
+  sentences.push(...(trailer.warnings ?? []));
   if (trailer.patternBytes !== undefined)
     sentences.push(
       `The regular expression was applied to only the first ${formatBytes(trailer.patternBytes)} of each value.`,

@@ -34,6 +34,7 @@ export function ListTools({ criteria }: { readonly criteria: SearchCriteria }) {
       <Menu label="Download">
         <MenuItem onSelect={() => void downloadList(criteria, 'csv')}>Download as CSV</MenuItem>
         <MenuItem onSelect={() => void downloadList(criteria, 'json')}>Download as JSON</MenuItem>
+        <MenuItem onSelect={() => void downloadList(criteria, 'xlsx')}>Download matching spans for Excel</MenuItem>
         {criteria.includesArchive === true ? null : (
           <MenuItem onSelect={() => void downloadList(criteria, 'otlp')}>Download matching spans as OTLP</MenuItem>
         )}

@@ -1,44 +1,66 @@
 /**
- * Finds the tenants, services and writers of a rule from which no span can come. A warning repeats only names from the
- * rule, and never one from the `--auth` file.
+ * Finds the tenants, services and writers of a rule or a query from which no span can come. A warning repeats only
+ * their names, and never one from the `--auth` file.
  */
 import { anyTenant, defaultTenant, defaultTenants } from '../../../common/tenants.ts';
 import type { AuthFile } from '../../../config/auth-file.ts';
 import type { GrantedRole, Permissions } from '../../../config/client-roles.ts';
 import type { NodeConfig } from '../../../config/node-config.ts';
-import type { AlertRule } from '../../../service/alerts/alert-rule.ts';
+import type { TraceCondition } from '../../../query/language/query.ts';
 import { findServices } from '../../auth/tenant-access.ts';
-import { listQueryLiterals } from './rule-inputs.ts';
+import { listQueryLiterals, type Subject } from './rule-inputs.ts';
 
 export type AccessConfig = Pick<NodeConfig, 'trustsTenantHeader' | 'oidc' | 'nats' | 'selfTraces'>;
 
+export interface TenantQuery {
+  readonly subject: Subject;
+  readonly tenant: string;
+  readonly traces: TraceCondition;
+}
+
+/** Returns the services, writers or tenants that the query asks for by name. */
+export const listRequiredNames = (traces: TraceCondition, kind: 'service' | 'writer' | 'tenant'): string[] =>
+  listQueryLiterals(traces).flatMap(({ condition, isNegated }) =>
+    condition.kind === kind && !isNegated && condition.test.kind === 'equals' ? [condition.test.text] : [],
+  );
+
+const hasTenantRole = ({ roles, tenants = defaultTenants }: Permissions, role: GrantedRole, tenant: string): boolean =>
+  roles.has(role) && (tenants.has(tenant) || tenants.has(anyTenant));
+
+const listGrants = (config: AccessConfig, auth: AuthFile): Permissions[] => [
+  ...auth.tokens.values(),
+  ...auth.certificates.values(),
+  auth.anonymous,
+  ...(config.oidc === null ? [] : auth.userRules),
+];
+
+/** A collector that may write to every tenant would otherwise hide a misspelled one. */
+const listReaderWarnings = (tenant: string, config: AccessConfig, auth: AuthFile | null): string[] =>
+  auth === null || listGrants(config, auth).some((grant) => hasTenantRole(grant, 'read', tenant))
+    ? []
+    : [`No client in the --auth file can read tenant ${tenant}, so nobody can list the rule. Check \`tenant\`.`];
+
 /** `auth` is null without `--auth`. */
-export function listAccessWarnings(rule: AlertRule, config: AccessConfig, auth: AuthFile | null): string[] {
-  const { tenant } = rule;
-  const literals = listQueryLiterals(rule.traces);
-  const listRequired = (kind: 'service' | 'writer') =>
-    literals.flatMap(({ condition, isNegated }) =>
-      condition.kind === kind && !isNegated && condition.test.kind === 'equals' ? [condition.test.text] : [],
-    );
-  const writerNames = listRequired('writer').filter((name) => name !== '');
+export function listAccessWarnings(query: TenantQuery, config: AccessConfig, auth: AuthFile | null): string[] {
+  const { subject, tenant, traces } = query;
+  const writerNames = listRequiredNames(traces, 'writer').filter((name) => name !== '');
   if (auth === null) {
-    if (tenant !== defaultTenant && !config.trustsTenantHeader)
+    if (subject === 'rule' && tenant !== defaultTenant && !config.trustsTenantHeader)
       return [`The rule reads tenant ${tenant}, but this node has no tenants. Remove \`tenant\` from the rule.`];
     return writerNames.length > 0
       ? ['The query tests `quorate.writer:`, but spans have a writer only with --auth.']
       : [];
   }
   const clients = [...auth.tokens.values(), ...auth.certificates.values()];
-  const grants = [...clients, auth.anonymous, ...(config.oidc === null ? [] : auth.userRules)];
-  const hasRole = ({ roles, tenants = defaultTenants }: Permissions, role: GrantedRole): boolean =>
-    roles.has(role) && (tenants.has(tenant) || tenants.has(anyTenant));
+  const grants = listGrants(config, auth);
+  const hasRole = (grant: Permissions, role: GrantedRole): boolean => hasTenantRole(grant, role, tenant);
   // These two sources need no entry in the file.
   const hasNatsIngest = tenant === defaultTenant && config.nats?.ingest != null;
-  const services = listRequired('service');
+  const services = listRequiredNames(traces, 'service');
   const readsSelfTraces = tenant === defaultTenant && config.selfTraces === 'self' && services.includes('quorate');
   if (!hasNatsIngest && !readsSelfTraces && !grants.some((grant) => hasRole(grant, 'write')))
     return [
-      `The rule reads tenant ${tenant}, to which no client in the --auth file can write. Set \`tenant\` to the tenant of the spans.`,
+      `The ${subject} reads tenant ${tenant}, to which no client in the --auth file can write. ${subject === 'rule' ? 'Set `tenant` to' : 'Select'} the tenant of the spans.`,
     ];
   const writableServices = hasNatsIngest ? null : findServices(grants, 'write', tenant);
   return [
@@ -55,9 +77,6 @@ export function listAccessWarnings(rule: AlertRule, config: AccessConfig, auth: 
         (name) =>
           `The query tests the writer ${JSON.stringify(name.slice(0, 64))}, but no client of that name can write to tenant ${tenant}.`,
       ),
-    // A collector that may write to every tenant would otherwise hide a misspelled one.
-    ...(grants.some((grant) => hasRole(grant, 'read'))
-      ? []
-      : [`No client in the --auth file can read tenant ${tenant}, so nobody can list the rule. Check \`tenant\`.`]),
+    ...(subject === 'rule' ? listReaderWarnings(tenant, config, auth) : []),
   ];
 }

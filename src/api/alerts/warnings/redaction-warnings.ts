@@ -1,4 +1,4 @@
-/** Finds the inputs of a rule that redaction removes or changes before spans are stored (docs/redaction.md). */
+/** Finds the inputs of a rule or a query that redaction removes or changes before spans are stored (docs/redaction.md). */
 import { genAiKeys } from '../../../otlp/agents/genai-keys.ts';
 import { AttributeNames } from '../../../otlp/attribute-names.ts';
 import { listMapNames } from '../../../otlp/map-entries.ts';
@@ -11,15 +11,19 @@ import {
   type RedactionRules,
 } from '../../../otlp/redaction/redaction-rules.ts';
 import { canEqualNonString } from '../../../query/filter/value-predicates.ts';
-import type { TraceCondition } from '../../../query/language/query.ts';
-import type { AlertRule } from '../../../service/alerts/alert-rule.ts';
 import {
   getAttributeKeys,
   getExactValue,
   isHashLike,
   type ValueCondition,
 } from '../../../service/deletion/redacted-values.ts';
-import { listMeasuredAttributes, listOperandAttributes, listQueryLiterals } from './rule-inputs.ts';
+import {
+  listMeasuredAttributes,
+  listOperandAttributes,
+  listQueryLiterals,
+  type QueryInputs,
+  type Subject,
+} from './rule-inputs.ts';
 
 /** How a rule uses an attribute. */
 interface AttributeUse {
@@ -50,22 +54,15 @@ const minCardPatternDigits = 12;
 /** Bounds the work for a generated query. */
 const maxCheckedConditions = 500;
 
-export const listRedactionWarnings = (rule: AlertRule, redaction: RedactionRules): string[] =>
-  listQueryRedactionWarnings(rule.traces, redaction, listThresholdUses(rule));
-
-export function listQueryRedactionWarnings(
-  traces: TraceCondition,
-  redaction: RedactionRules,
-  otherUses: readonly AttributeUse[] = [],
-): string[] {
-  const conditions = listQueryLiterals(traces)
+export function listRedactionWarnings(inputs: QueryInputs, redaction: RedactionRules, subject: Subject): string[] {
+  const conditions = listQueryLiterals(inputs.traces)
     .map(({ condition }) => condition)
     .filter((condition) => 'test' in condition || 'text' in condition)
     .slice(0, maxCheckedConditions);
   const tests = conditions.flatMap(listConditionUses);
   // `key!=5` also tests that the key exists, which does not make it text.
   const valueKeys = new Set(tests.filter(({ needsValue }) => needsValue).map(({ key }) => key));
-  const uses = [...otherUses, ...tests.filter(({ key, needsValue }) => needsValue || !valueKeys.has(key))];
+  const uses = [...listReportUses(inputs), ...tests.filter(({ key, needsValue }) => needsValue || !valueKeys.has(key))];
   const [removed, hashed] = [new AttributeNames(redaction.remove), new AttributeNames(redaction.hash)];
   const usesByEffect = Map.groupBy(uses, ({ key, needsValue, isText }): keyof typeof effects | null => {
     const name = Buffer.from(key);
@@ -79,7 +76,7 @@ export function listQueryRedactionWarnings(
   const warnings = [...usesByEffect].flatMap(([effect, affected]) => {
     const keys = [...new Set(affected.map(({ key }) => key.slice(0, 128)))];
     const list = `${keys.slice(0, maxListedKeys).join(', ')}${keys.length > maxListedKeys ? ' and others' : ''}`;
-    return effect === null ? [] : `The rule reads ${list}, ${effects[effect]}`;
+    return effect === null ? [] : `The ${subject} reads ${list}, ${effects[effect]}`;
   });
   return [...warnings, ...conditions.flatMap((condition) => checkCondition(condition, redaction))];
 }
@@ -93,18 +90,19 @@ function listConditionUses(condition: ValueCondition): AttributeUse[] {
   return (getAttributeKeys(condition) ?? []).map((key) => ({ key, needsValue, isText }));
 }
 
-function listThresholdUses(rule: AlertRule): AttributeUse[] {
-  if (rule.kind === 'trace') return [];
-  const isDistinct = rule.measure.kind === 'distinct';
+function listReportUses({ measures = [], keys = [] }: QueryInputs): AttributeUse[] {
   const priceKeys = [...genAiKeys.model, ...genAiKeys.read, ...genAiKeys.uncached, ...genAiKeys.written];
+  const hasCost = measures.some(({ kind }) => kind === 'cost');
   return [
-    ...listMeasuredAttributes(rule).map((key) => ({
-      key,
-      needsValue: !isDistinct,
-      isText: isDistinct && !key.startsWith('service.'),
-    })),
-    ...(rule.measure.kind === 'cost' ? priceKeys : []).map((key) => ({ key, needsValue: true, isText: false })),
-    ...rule.by.flatMap(listOperandAttributes).map((key) => ({ key, needsValue: false, isText: false })),
+    ...measures.flatMap((measure) =>
+      listMeasuredAttributes(measure).map((key) => ({
+        key,
+        needsValue: measure.kind !== 'distinct',
+        isText: measure.kind === 'distinct' && !key.startsWith('service.'),
+      })),
+    ),
+    ...(hasCost ? priceKeys : []).map((key) => ({ key, needsValue: true, isText: false })),
+    ...keys.flatMap(listOperandAttributes).map((key) => ({ key, needsValue: false, isText: false })),
   ];
 }
 

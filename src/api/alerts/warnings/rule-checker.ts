@@ -1,25 +1,35 @@
 /**
- * Checks alert rules for mistakes, and against the settings that can make them ineffective (docs/alerts.md). It reads no
- * spans: the alert service reports what a rule has examined.
+ * Checks alert rules, archive rules and submitted queries against the settings that can make them ineffective, and alert
+ * rules also for mistakes (docs/alerts.md). It reads no spans: the alert service reports what a rule has examined.
  *
  * A finding is always a warning, so that a file that loaded before still loads. Warnings are logged, so they quote no
  * attribute value or search text from a query.
  */
 import { formatDuration } from '../../../common/format.ts';
 import type { RoutingHistory } from '../../../common/routing-history.ts';
-import { defaultTenant } from '../../../common/tenants.ts';
+import { anyTenant, defaultTenant, defaultTenants } from '../../../common/tenants.ts';
 import { dayMs, nsPerMs } from '../../../common/units.ts';
 import type { AuthFile } from '../../../config/auth-file.ts';
 import type { NodeConfig } from '../../../config/node-config.ts';
 import { bodyKey, severityKey, severityLevelKey } from '../../../otlp/logs/stored-record.ts';
+import type { ReadAccess } from '../../../otlp/services.ts';
+import { parseQuery } from '../../../query/language/parse-query.ts';
+import { everySpan, type TraceCondition } from '../../../query/language/query.ts';
+import type { QueryRule } from '../../../raft/types.ts';
 import type { Clock } from '../../../platform/clock.ts';
 import type { ClusterAdmin } from '../../../replication/cluster-admin.ts';
 import { type AlertRule, listTraceConjuncts } from '../../../service/alerts/alert-rule.ts';
 import { needsMinCount } from '../../../service/alerts/window-measurement.ts';
-import { type AccessConfig, listAccessWarnings } from './access-warnings.ts';
+import { type AccessConfig, listAccessWarnings, listRequiredNames } from './access-warnings.ts';
 import { listLogicWarnings } from './logic-warnings.ts';
 import { listRedactionWarnings } from './redaction-warnings.ts';
-import { listMeasuredAttributes, listQueryLiterals } from './rule-inputs.ts';
+import {
+  getRuleInputs,
+  listMeasuredAttributes,
+  listQueryLiterals,
+  type QueryInputs,
+  type Subject,
+} from './rule-inputs.ts';
 import { listTextWarnings } from './text-warnings.ts';
 
 type RuleCheckerConfig = AccessConfig &
@@ -45,6 +55,8 @@ export class RuleChecker {
   readonly #deps: RuleCheckerDeps;
   /** The warnings that depend only on the rule and the flags. The web UI polls the listing. */
   readonly #fixedWarnings = new WeakMap<AlertRule, readonly string[]>();
+  /** By query. The status of the archive is polled. */
+  readonly #archiveConditions = new Map<string, TraceCondition>();
   #running: RunningCluster | null = null;
 
   constructor(config: RuleCheckerConfig, deps: RuleCheckerDeps) {
@@ -60,21 +72,67 @@ export class RuleChecker {
   /** Without `canReadTenant`, the result reveals nothing about the rule's tenant, not even whether it exists. */
   listWarnings(rule: AlertRule, { canReadTenant = true } = {}): string[] {
     const [config, auth] = [this.#config, this.#deps.getAuthFile()];
+    const inputs = getRuleInputs(rule);
     const fixedWarnings = this.#fixedWarnings.get(rule) ?? [
       ...listLogicWarnings(rule),
       ...listTextWarnings(rule),
-      ...(config.redaction === null ? [] : listRedactionWarnings(rule, config.redaction)),
-      ...checkLogPolicy(rule, config),
+      ...this.#checkFlags(inputs, 'rule'),
       ...checkPrices(rule, config),
     ];
     this.#fixedWarnings.set(rule, fixedWarnings);
     const warnings = new Set([
-      ...(canReadTenant || auth === null ? listAccessWarnings(rule, config, auth) : []),
+      ...(canReadTenant || auth === null ? listAccessWarnings({ ...rule, subject: 'rule' }, config, auth) : []),
       ...this.#checkRetention(rule),
       ...this.#checkCells(rule, auth),
       ...fixedWarnings,
     ]);
     return [...warnings].slice(0, maxWarnings);
+  }
+
+  listArchiveRuleWarnings({ tenant, query }: QueryRule): string[] {
+    const traces = this.#archiveConditions.get(query) ?? parseQuery(query).traces;
+    this.#archiveConditions.set(query, traces);
+    const auth = this.#deps.getAuthFile();
+    const isForAll = tenant === anyTenant;
+    const rule = { subject: 'rule', tenant: isForAll ? defaultTenant : tenant, traces } as const;
+    return [
+      ...(isForAll && auth !== null ? [] : listAccessWarnings(rule, this.#config, auth)),
+      ...this.#checkFlags({ traces }, 'rule'),
+    ].slice(0, maxWarnings);
+  }
+
+  /** Reveals nothing about the tenants and services that the client cannot read. */
+  listQueryWarnings(inputs: QueryInputs, { tenants = defaultTenants, services }: ReadAccess): string[] {
+    const { traces } = inputs;
+    const auth = this.#deps.getAuthFile();
+    const readableTraces: TraceCondition = services === null ? traces : { kind: 'some', spans: everySpan };
+    const warningsByTenant = Array.from(tenants, (tenant) =>
+      listAccessWarnings({ subject: 'query', tenant, traces: readableTraces }, this.#config, auth),
+    );
+    const quote = (name: string): string => JSON.stringify(name.slice(0, 64));
+    const warnings = new Set([
+      ...(warningsByTenant.every(({ length }) => length > 0) ? warningsByTenant.flat() : []),
+      ...listRequiredNames(traces, 'tenant')
+        .filter((name) => !tenants.has(name) && !tenants.has(anyTenant))
+        .map(
+          (name) =>
+            `The query tests the tenant ${quote(name)}, which the request does not select: add --tenant or X-Scope-OrgID.`,
+        ),
+      ...listRequiredNames(traces, 'service')
+        .filter((name) => services?.has(name) === false)
+        .map((name) => `The query tests the service ${quote(name)}, which this client may not read.`),
+      ...this.#checkFlags(inputs, 'query'),
+    ]);
+    return [...warnings].slice(0, maxWarnings);
+  }
+
+  /** Checks the flags that decide what is stored. */
+  #checkFlags(inputs: QueryInputs, subject: Subject): string[] {
+    const { redaction, logs } = this.#config;
+    return [
+      ...(redaction === null ? [] : listRedactionWarnings(inputs, redaction, subject)),
+      ...checkLogPolicy(inputs, logs, subject),
+    ];
   }
 
   #checkRetention(rule: AlertRule): string[] {
@@ -125,12 +183,12 @@ export class RuleChecker {
   }
 }
 
-function checkLogPolicy(rule: AlertRule, { logs }: RuleCheckerConfig): string[] {
+function checkLogPolicy(inputs: QueryInputs, logs: NodeConfig['logs'], subject: Subject): string[] {
   if (logs === 'all') return [];
-  const testedKeys = listQueryLiterals(rule.traces).flatMap(({ condition }) =>
+  const testedKeys = listQueryLiterals(inputs.traces).flatMap(({ condition }) =>
     condition.kind === 'attribute' ? (condition.key ?? []) : [],
   );
-  const keys = [...testedKeys, ...listMeasuredAttributes(rule)];
+  const keys = [...testedKeys, ...(inputs.measures ?? []).flatMap(listMeasuredAttributes), ...(inputs.keys ?? [])];
   const recordKey = [bodyKey, severityKey, severityLevelKey].find((name) =>
     keys.some((key) => `${key}.`.startsWith(`${name}.`)),
   );
@@ -138,11 +196,15 @@ function checkLogPolicy(rule: AlertRule, { logs }: RuleCheckerConfig): string[] 
   if (logs === 'events')
     return recordKey === undefined || eventKey !== undefined
       ? []
-      : [`The rule reads ${recordKey}, but \`--logs events\` stores only exceptions and events. Use \`--logs all\`.`];
-  if (recordKey !== undefined) return [`The rule reads ${recordKey}, but \`--logs off\` stores no log records.`];
+      : [
+          `The ${subject} reads ${recordKey}, but \`--logs events\` stores only exceptions and events. Use \`--logs all\`.`,
+        ];
+  if (recordKey !== undefined) return [`The ${subject} reads ${recordKey}, but \`--logs off\` stores no log records.`];
   return eventKey === undefined
     ? []
-    : [`The rule reads ${eventKey}, but \`--logs off\` drops the exceptions and events that are sent as log records.`];
+    : [
+        `The ${subject} reads ${eventKey}, but \`--logs off\` drops the exceptions and events that are sent as log records.`,
+      ];
 }
 
 const checkPrices = (rule: AlertRule, { prices }: RuleCheckerConfig): string[] =>

@@ -1,9 +1,26 @@
-/** What a rule reads from spans. */
-import { durationOperand } from '../../../common/measures.ts';
+/** What a rule or a query reads from spans. */
+import { durationOperand, type SpanMeasure } from '../../../common/measures.ts';
+import type { ReadAccess } from '../../../otlp/services.ts';
 import { getRootKey, listKeyAttributes, parseGroupKey } from '../../../query/language/group-key.ts';
 import type { TraceCondition } from '../../../query/language/query.ts';
 import type { AlertRule } from '../../../service/alerts/alert-rule.ts';
 import { listLiterals, type Literal } from './satisfiability.ts';
+
+export interface QueryInputs {
+  readonly traces: TraceCondition;
+  readonly measures?: readonly SpanMeasure[];
+  /** The grouping keys or columns. */
+  readonly keys?: readonly string[];
+}
+
+/** Resolves with the reasons why the settings of the cluster make a client's query ineffective. */
+export type QueryChecker = (inputs: QueryInputs, access: ReadAccess) => Promise<readonly string[]>;
+
+/** What a warning calls the owner of the inputs. */
+export type Subject = 'rule' | 'query';
+
+export const getRuleInputs = (rule: AlertRule): QueryInputs =>
+  rule.kind === 'trace' ? { traces: rule.traces } : { traces: rule.traces, measures: [rule.measure], keys: rule.by };
 
 /** Lists the tests in all groups. Those in `!{...}` count as positive, because the rule searches for their spans too. */
 export function listQueryLiterals(traces: TraceCondition): Literal[] {
@@ -19,7 +36,5 @@ export function listOperandAttributes(operand: string): string[] {
   return key.field === 'service' ? ['service.name'] : key.field === 'version' ? ['service.version'] : [];
 }
 
-export function listMeasuredAttributes(rule: AlertRule): string[] {
-  if (rule.kind === 'trace' || !('operand' in rule.measure) || rule.measure.operand === durationOperand) return [];
-  return listOperandAttributes(rule.measure.operand);
-}
+export const listMeasuredAttributes = (measure: SpanMeasure): string[] =>
+  'operand' in measure && measure.operand !== durationOperand ? listOperandAttributes(measure.operand) : [];

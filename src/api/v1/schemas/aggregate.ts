@@ -3,6 +3,7 @@ import { z } from 'zod';
 import type { AggregateResponse } from '../../../common/aggregate-response.ts';
 import { measureUnits } from '../../../common/measures.ts';
 import { boolean, integer, number, numbers, object, schemaFor, string, strings } from './object.ts';
+import { reportScope } from './report-scope.ts';
 import { accuracy } from './statistics.ts';
 
 const values = z.array(z.union([number, string, z.null()]));
@@ -82,6 +83,9 @@ export const aggregateResult = schemaFor<AggregateResponse>()(
       ),
       'The parts of the time range in which some or all spans were not read.',
     ],
+    scope: [reportScope.optional(), 'What the result covers. Absent in partial results, and up to release 1.1.0.'],
     warnings: [strings, 'Why the result is incomplete or uncertain, for display.'],
   }),
 );
+
+export const queryWarnings = object({ warnings: [strings, 'The findings, for display.'] });

@@ -3,6 +3,7 @@ import { z } from 'zod';
 import { errorResponse } from './errors.ts';
 import { gapFields } from './gap-fields.ts';
 import { boolean, integer, number, object, string, strings } from './object.ts';
+import { reportScope } from './report-scope.ts';
 
 const progress = object({
   fraction: [number, 'The estimated share of the work that is done, from 0 to 1.'],
@@ -31,6 +32,7 @@ export const exportLine = z.union([
       'How far the export has come.',
     ],
     data: [string.optional(), 'The next lines of the file.'],
+    base64: [string.optional(), 'The next bytes of an xlsx file.'],
   }),
   errorResponse,
   object({
@@ -38,5 +40,6 @@ export const exportLine = z.union([
     isComplete: [boolean, 'False if matching spans may be missing. A stream without this line is incomplete too.'],
     warnings: [strings, 'Why the export is incomplete, and other caveats, for display.'],
     gaps: gapFields.gaps,
+    scope: [reportScope.optional(), 'What the export covers. Absent up to release 1.1.0.'],
   }),
 ]);

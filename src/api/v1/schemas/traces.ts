@@ -79,6 +79,10 @@ export const searchEnd = object({
   ],
   truncated: [boolean, 'Whether the search ran out of time.'],
   ...gapFields,
+  warnings: [
+    strings.optional(),
+    'Why the query may miss traces, such as redaction. Only on the first page, and absent if there are none.',
+  ],
   patternBytes: [
     integer.optional(),
     'Present if a node of version 1.0.0-rc.2 or older matched a pattern against only this many bytes of each value.',

@@ -1,4 +1,5 @@
 /** Fetches and formats the status of the archive. */
+import { noMatchWarning } from '../../../archive/query-rule-settings.ts';
 import { formatBytes, formatCount, pluralize } from '../../../common/format.ts';
 import { limits } from '../../../common/limits.ts';
 import { describeFault, deduplicateFaults } from '../../../common/archive-faults.ts';
@@ -123,12 +124,13 @@ function describeQueryRules({ queryRules = [] }: ArchiveStatus): readonly string
     matchedTraces === null ? '-' : formatCount(matchedTraces),
     query,
   ]);
-  const warnings = queryRules
-    .filter(({ matchedTraces }) => matchedTraces === 0)
-    .map(
-      ({ name }) =>
-        `WARNING: the rule ${name} matched no trace in the last day. Check its tenant, and try its query with \`quorate trace search\`.`,
-    );
+  const warnings = queryRules.flatMap(
+    ({ name, matchedTraces, warnings: findings = matchedTraces === 0 ? [noMatchWarning] : [] }) =>
+      findings.map(
+        (finding) =>
+          `WARNING: the rule ${name} ${finding === noMatchWarning ? finding.replace(/^It /, '') : `may keep nothing. ${finding}`}`,
+      ),
+  );
   if (new Set(queryRules.map(({ tenant, name }) => `${tenant}/${name}`)).size < queryRules.length)
     warnings.push(
       'An edited rule applies in both versions until the change is confirmed: see `quorate cluster status`.',

@@ -2,30 +2,38 @@
  * Writes an export to a file or to stdout. A file gets its name only once the export is complete. Output that is not
  * complete ends with a marker, and the command fails.
  */
-import { open, rename, rm, stat } from 'node:fs/promises';
+import { type FileHandle, open, rename, rm, stat } from 'node:fs/promises';
+import { createGzip } from 'node:zlib';
 import { byteOrderMark } from '../../../common/csv.ts';
 import { toError } from '../../../common/errors.ts';
-import { formatIncompleteLine, readExportStream } from '../../../common/export-stream.ts';
+import { type ExportResult, formatIncompleteLine, readExportStream } from '../../../common/export-stream.ts';
 import { pluralize } from '../../../common/format.ts';
+import { describeScope, type ReportScope } from '../../../common/report-scope.ts';
 import { createStreamError, createTruncatedResponseError, fetchLines, hasErrorCode } from '../../client/fetch-json.ts';
 import { CommandError } from '../../command.ts';
 import { printAll } from '../../output/print.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';
+import type { OutputFormat } from './output-format.ts';
 
-export interface ExportDownload {
+export interface ExportDownload extends OutputFormat {
   readonly url: string;
   /** The route and its parameters. */
   readonly path: string;
   /** Null for stdout. */
   readonly output: string | null;
   readonly bom: boolean;
-  /** Completes the summary `Exported 12 rows`. */
-  readonly rangeText: string;
-  readonly rowName: 'row' | 'span';
+  /** Stands in if the server does not report its own. */
+  readonly requestedScope: ReportScope;
 }
 
-type Write = (text: string) => Promise<void>;
+interface Sink {
+  readonly write: (chunk: string | Uint8Array) => Promise<void>;
+  /** Writes whatever is buffered, after which nothing may follow. */
+  readonly finish: () => Promise<void>;
+}
+
+const getRowName = ({ format }: OutputFormat): string => (format === 'otlp' ? 'span' : 'row');
 
 /** A running export sends a line about once a second. */
 const idleTimeoutMs = 60_000;
@@ -34,11 +42,14 @@ class ClosedPipeError extends Error {}
 
 /** Throws CommandError. */
 export async function saveExport(download: ExportDownload): Promise<void> {
-  const { output, rowName, rangeText } = download;
+  const { output, requestedScope } = download;
+  const stdout = { write: writeToStdout, finish: () => Promise.resolve() };
   try {
-    const rows = await (output === null ? receive(download, writeToStdout) : saveToFile(download, output));
+    const { rows, scope = requestedScope } = await (output === null
+      ? receive(download, stdout)
+      : saveToFile(download, output));
     process.stderr.write(
-      `Exported ${pluralize(rows, rowName)} ${rangeText}${output === null ? '' : ` into ${output}`}.\n`,
+      `Exported ${pluralize(rows, getRowName(download))} ${sanitizeForTerminal(describeScope(scope))}${output === null ? '' : ` into ${output}`}.\n`,
     );
   } catch (error) {
     if (hasErrorCode(error, 'no-such-path'))
@@ -48,30 +59,51 @@ export async function saveExport(download: ExportDownload): Promise<void> {
   }
 }
 
-async function writeToStdout(text: string): Promise<void> {
+async function writeToStdout(text: string | Uint8Array): Promise<void> {
   // A terminal must not interpret the control characters of values.
-  const lines = process.stdout.isTTY
-    ? text
-        .split(/\r?\n/)
-        .map((line) => sanitizeForTerminal(line))
-        .join('\n')
-    : text;
+  const lines =
+    process.stdout.isTTY && typeof text === 'string'
+      ? text
+          .split(/\r?\n/)
+          .map((line) => sanitizeForTerminal(line))
+          .join('\n')
+      : text;
   if (!(await printAll([lines]))) throw new ClosedPipeError();
 }
 
-async function saveToFile(download: ExportDownload, path: string): Promise<number> {
+/** Writes one gzip member, because some programs read only the first. */
+function createGzipSink(file: FileHandle): Sink {
+  const gzip = createGzip();
+  const output: Buffer[] = [];
+  gzip.on('data', (chunk: Buffer) => output.push(chunk));
+  const drain = (): Promise<void> => file.appendFile(Buffer.concat(output.splice(0)));
+  let finishing: Promise<void> | null = null;
+  return {
+    write: (chunk) => new Promise((resolve) => gzip.write(chunk, resolve)).then(drain),
+    finish: () => (finishing ??= new Promise((resolve) => gzip.once('end', resolve).end()).then(drain)),
+  };
+}
+
+async function saveToFile(download: ExportDownload, path: string): Promise<ExportResult> {
   const partialPath = `${path}.incomplete`;
   const toWriteError = (error: unknown): never => {
     throw new CommandError(`cannot write ${partialPath}: ${toError(error).message}`);
   };
   if ((await stat(path).catch(() => null))?.isFile() === false)
     throw new CommandError(`${path} is not a regular file: choose another --output, or omit it to write to stdout`);
-  const file = await open(partialPath, 'w').catch(toWriteError);
+  // The spans can be confidential, and an existing file would keep its mode.
+  await rm(partialPath, { force: true }).catch(toWriteError);
+  const file = await open(partialPath, 'wx', 0o600).catch(toWriteError);
+  const sink: Sink = download.isGzipped
+    ? createGzipSink(file)
+    : { write: (chunk) => file.appendFile(chunk), finish: () => Promise.resolve() };
   try {
-    const rows = await receive(download, (text) => file.appendFile(text).catch(toWriteError));
+    const write: Sink['write'] = (chunk) => sink.write(chunk).catch(toWriteError);
+    const result = await receive(download, { write, finish: sink.finish });
+    await sink.finish().catch(toWriteError);
     await file.sync().catch(toWriteError);
     await rename(partialPath, path).catch(toWriteError);
-    return rows;
+    return result;
   } catch (error) {
     if ((await file.stat()).size === 0) await rm(partialPath, { force: true });
     else process.stderr.write(`The part that was exported is in ${partialPath}.\n`);
@@ -81,13 +113,18 @@ async function saveToFile(download: ExportDownload, path: string): Promise<numbe
   }
 }
 
-/** Resolves with the number of rows if the export is complete. */
-async function receive({ url, path, bom, output, rowName }: ExportDownload, write: Write): Promise<number> {
+/** Rejects unless the export is complete. */
+async function receive(download: ExportDownload, { write, finish }: Sink): Promise<ExportResult> {
+  const { url, path, bom, output, format } = download;
   const bar = new ProgressBar();
   const showsProgress = output !== null || !process.stdout.isTTY;
   const state = { hasData: false, isInterrupted: false };
   const markIncomplete = async (reason: string): Promise<void> => {
-    if (state.hasData) await write(formatIncompleteLine(reason)).catch(() => undefined);
+    if (!state.hasData) return;
+    // The server marks a spreadsheet, and one that is cut off cannot be opened.
+    await write(format === 'xlsx' ? '' : formatIncompleteLine(reason))
+      .then(finish)
+      .catch(() => undefined);
   };
   const onSignal = (signal: NodeJS.Signals): void => {
     bar.clear();
@@ -96,20 +133,25 @@ async function receive({ url, path, bom, output, rowName }: ExportDownload, writ
   };
   process.once('SIGINT', onSignal).once('SIGTERM', onSignal);
   try {
-    const outcome = await readExportStream(fetchLines(url, path, { idleTimeoutMs }), async ({ data, progress }) => {
-      if (showsProgress) bar.show(pluralize(progress.rows, rowName), progress.fraction, 1);
-      if (data === undefined || state.isInterrupted) return;
-      const prefix = bom && !state.hasData ? byteOrderMark : '';
-      state.hasData = true;
-      await write(prefix + data);
-    }).finally(() => bar.clear());
+    const outcome = await readExportStream(
+      fetchLines(url, path, { idleTimeoutMs }),
+      async ({ data, base64, progress }) => {
+        if (showsProgress) bar.show(pluralize(progress.rows, getRowName(download)), progress.fraction, 1);
+        if ((data ?? base64) === undefined || state.isInterrupted) return;
+        if (format === 'xlsx' && base64 === undefined)
+          throw new CommandError(`the server at ${url} runs a version that cannot export xlsx: upgrade it`);
+        const prefix = bom && !state.hasData ? byteOrderMark : '';
+        state.hasData = true;
+        await write(base64 === undefined ? prefix + data : Buffer.from(base64, 'base64'));
+      },
+    ).finally(() => bar.clear());
     if (outcome.kind === 'truncated') throw createTruncatedResponseError(url);
     if (outcome.kind === 'error') throw createStreamError(url, outcome.error);
     const warnings = outcome.warnings.map((warning) => sanitizeForTerminal(warning));
     if (state.isInterrupted) throw new CommandError('the export was interrupted');
     if (!outcome.isComplete) throw new CommandError(`the export is incomplete. ${warnings.join(' ')}`);
     for (const warning of warnings) process.stderr.write(`${warning}\n`);
-    return outcome.rows;
+    return outcome;
   } catch (error) {
     if (!state.isInterrupted) await markIncomplete(toError(error).message);
     throw error;

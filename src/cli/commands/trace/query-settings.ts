@@ -70,7 +70,7 @@ export const archiveReportSetting = {
 
 export const exportFileSettings = defineSettings({
   output: createFileSetting(
-    'Writes to this file instead of stdout. Until the export is complete, the name ends in `.incomplete`.',
+    'Writes to this file instead of stdout, readable only by you. Its extension selects the format, and `.gz` compresses it. Until the export is complete, the name ends in `.incomplete`.',
   ),
   bom: createBooleanSetting('Starts the CSV with a byte order mark, which Excel needs for text that is not ASCII.'),
 });

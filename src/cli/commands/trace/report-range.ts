@@ -1,6 +1,7 @@
 /** Declares and resolves `--from`, `--to` and `--range` in the user's time zone. The node needs no calendar for that. */
 import { resolveNamedRange, rangeNames } from '../../../common/calendar.ts';
-import { formatWallTime, getLocalTimeZone, isTimeZone } from '../../../common/time-zone.ts';
+import type { ReportScope } from '../../../common/report-scope.ts';
+import { findTimeZoneProblem, getLocalTimeZone, isTimeZone } from '../../../common/time-zone.ts';
 import { nsPerMs } from '../../../common/units.ts';
 import type { ResolvedSettings } from '../../../config/command-flags.ts';
 import { parseTime, createChoiceSetting } from '../../../config/flag-values.ts';
@@ -38,8 +39,10 @@ export const reportRangeSettings = defineSettings({
     kind: 'scalar',
     placeholder: 'ZONE',
     description: 'Time zone of dates, ranges, steps and the output, such as Europe/Berlin or UTC.',
-    parse: (text) =>
-      isTimeZone(text) ? text : new InvalidValue('is not a known time zone. Use a name such as Europe/Berlin'),
+    parse: (text) => {
+      const problem = findTimeZoneProblem(text);
+      return problem === null ? text : new InvalidValue(`${problem}. Use a name such as Europe/Berlin`);
+    },
     default: '<the local zone>',
   },
 });
@@ -71,9 +74,10 @@ export function resolveReportRange(settings: ResolvedSettings<typeof reportRange
 export const toBoundMs = (bound: string): number =>
   /^\d+$/.test(bound) ? Number(BigInt(bound) / nsPerMs) : Date.parse(bound);
 
-/** For example, `from 2026-11-01 00:00:00 to 2026-12-01 00:00:00 (Europe/Berlin)`. */
-export function describeReportRange({ timeZone, from, to }: ReportRange): string {
-  const format = (word: string, bound: string | null): string =>
-    bound === null ? '' : `${word} ${formatWallTime(timeZone, toBoundMs(bound))} `;
-  return `${format('from', from)}${format(from === null ? 'up to' : 'to', to)}(${timeZone})`;
-}
+/** Returns what the flags ask for. It stands in for the scope that a server up to release 1.1.0 does not report. */
+export const toRequestedScope = ({ timeZone, from, to }: ReportRange): ReportScope => ({
+  fromMs: from === null ? null : toBoundMs(from),
+  toMs: to === null ? null : toBoundMs(to),
+  step: null,
+  timeZone,
+});

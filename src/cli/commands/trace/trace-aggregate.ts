@@ -6,9 +6,11 @@ import {
   listAggregateNotes,
   aggregateFormats,
 } from '../../../common/aggregate-table.ts';
+import { tableFormats } from '../../../common/export-stream.ts';
 import { pluralize } from '../../../common/format.ts';
 import { limits } from '../../../common/limits.ts';
 import { measureSyntax } from '../../../common/measures.ts';
+import { describeScope } from '../../../common/report-scope.ts';
 import { formatWallTime, formatZonedIsoTime } from '../../../common/time-zone.ts';
 import { dayMs } from '../../../common/units.ts';
 import { connectionSettings } from '../../../config/client-flags.ts';
@@ -25,6 +27,7 @@ import { formatTable } from '../../output/table.ts';
 import { formatJsonLine, sanitizeForTerminal } from '../../output/terminal-text.ts';
 import { printArchiveScanEstimate } from './archive-estimate.ts';
 import { saveExport } from './export-file.ts';
+import { resolveOutputFormat } from './output-format.ts';
 import { reportQueryError } from './query-error.ts';
 import {
   hasSeparator,
@@ -35,13 +38,7 @@ import {
   archiveReportSetting,
   exportFileSettings,
 } from './query-settings.ts';
-import {
-  describeReportRange,
-  type ReportRange,
-  resolveReportRange,
-  toBoundMs,
-  reportRangeSettings,
-} from './report-range.ts';
+import { type ReportRange, resolveReportRange, toRequestedScope, reportRangeSettings } from './report-range.ts';
 
 const parseSingleValue = (text: string): string | InvalidValue =>
   hasSeparator(text) ? new InvalidValue('must be a single value') : text;
@@ -82,7 +79,9 @@ const aggregateSettings = defineSettings({
     default: '20',
     disabledBy: 'all',
   },
-  all: createBooleanSetting('Exports all groups as CSV, however many there are.'),
+  all: createBooleanSetting(
+    'Exports all groups and steps, however many there are, as CSV or in the format of --output.',
+  ),
   output: { ...exportFileSettings.output, requires: 'all' },
   bom: { ...exportFileSettings.bom, requires: 'all' },
   step: {
@@ -146,8 +145,11 @@ async function printAggregate(q: string, settings: ClientSettings<typeof aggrega
   }
   if (settings.all) {
     if (settings.json || settings.format === 'json') throw new ConfigError('--all exports CSV: omit it to get JSON');
-    const [{ output, bom }, path] = [settings, `/api/v1/export/groups?${query.toString()}`];
-    return saveExport({ url, path, output, bom, rangeText: describeReportRange(range), rowName: 'row' });
+    const { output, bom } = settings;
+    const file = resolveOutputFormat({ output, bom, format: settings.format === 'csv' ? 'csv' : null }, tableFormats);
+    if (file.format !== 'csv') query.set('format', file.format);
+    const path = `/api/v1/export/groups?${query.toString()}`;
+    return saveExport({ ...file, url, path, output, bom, requestedScope: toRequestedScope(range) });
   }
   query.set('limit', String(limit));
   const { body: response, gaps } = await fetchLongQuery<AggregateResponse>(
@@ -156,11 +158,12 @@ async function printAggregate(q: string, settings: ClientSettings<typeof aggrega
   );
   const hasFixedSteps = response.timeZone === undefined && (response.stepMs ?? 0) >= dayMs;
   const notes = [
+    describeMeasuredSpans(response, range),
     ...listAggregateNotes(response, (ms) => formatWallTime(timeZone, ms)),
     ...(hasFixedSteps ? ['The steps are not calendar days, because the server runs an older version.'] : []),
   ].map((note) => `${sanitizeForTerminal(note)}\n`);
   const format = settings.json ? 'json' : settings.format;
-  if (format === 'table') await printAll([renderTable(response, range), ...notes]);
+  if (format === 'table') await printAll([renderTable(response, timeZone), ...notes]);
   else {
     await printAll([format === 'json' ? formatJsonLine(response) : renderCsv(response, timeZone)]);
     // Written to stderr, because programs parse stdout.
@@ -169,16 +172,20 @@ async function printAggregate(q: string, settings: ClientSettings<typeof aggrega
   if (gaps.some(isFailureGap)) throw new CommandError('the result is incomplete');
 }
 
-function renderTable(response: AggregateResponse, { timeZone, from }: ReportRange): string {
+function renderTable(response: AggregateResponse, timeZone: string): string {
   const formatTime = (ms: number): string => formatWallTime(timeZone, ms);
   const [header = [], ...rows] = formatAggregateRows(response, formatTime).map((row) =>
     row.map((cell) => sanitizeForTerminal(cell)),
   );
-  const { total, fromMs, toMs, stepMs } = response;
+  return `${formatTable(header, rows)}\n\n`;
+}
+
+function describeMeasuredSpans({ scope, total, fromMs, toMs, stepMs }: AggregateResponse, range: ReportRange): string {
+  const requested = toRequestedScope(range);
   // The first step can start before the time range.
-  const startMs = stepMs === null ? fromMs : from === null ? null : Math.max(fromMs, toBoundMs(from));
-  const range = startMs === null ? 'up to' : `from ${formatTime(startMs)} to`;
-  return `${formatTable(header, rows)}\n\nMeasured ${pluralize(total.spans, 'span')} ${range} ${formatTime(toMs)} (${timeZone}).\n`;
+  const startMs = stepMs === null ? fromMs : requested.fromMs && Math.max(fromMs, requested.fromMs);
+  const text = describeScope(scope ?? { ...requested, fromMs: startMs, toMs });
+  return `Measured ${pluralize(total.spans, 'span')} ${text}.`;
 }
 
 /** A file receives the values unchanged, but a terminal must not interpret their control characters. */

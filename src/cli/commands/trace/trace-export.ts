@@ -1,4 +1,4 @@
-/** `quorate trace export`: writes all matching spans as CSV or OTLP JSON lines. */
+/** `quorate trace export`: writes all matching spans as CSV, xlsx or OTLP JSON lines. */
 import { exportFormats } from '../../../common/export-stream.ts';
 import { connectionSettings } from '../../../config/client-flags.ts';
 import { createChoiceSetting } from '../../../config/flag-values.ts';
@@ -8,6 +8,7 @@ import { getArgumentValues } from '../../command.ts';
 import { type ClientSettings, defineClientCommand } from '../../client/client-command.ts';
 import { printArchiveScanEstimate } from './archive-estimate.ts';
 import { saveExport } from './export-file.ts';
+import { resolveOutputFormat } from './output-format.ts';
 import { reportQueryError } from './query-error.ts';
 import {
   consistencySetting,
@@ -16,7 +17,7 @@ import {
   archiveReportSetting,
   exportFileSettings,
 } from './query-settings.ts';
-import { describeReportRange, resolveReportRange, reportRangeSettings } from './report-range.ts';
+import { resolveReportRange, reportRangeSettings, toRequestedScope } from './report-range.ts';
 
 const traceExportSettings = defineSettings({
   columns: {
@@ -24,15 +25,15 @@ const traceExportSettings = defineSettings({
     placeholder: 'NAME,...',
     onRepeat: 'combine',
     description:
-      'The columns of the CSV: attributes, other grouping keys such as `service`, or `start`, `end`, `duration`, `duration_ms`, `failed`, `trace_id`, `span_id` and `parent_span_id`.',
+      'The columns of the table: attributes, other grouping keys such as `service`, or `start`, `end`, `duration`, `duration_ms`, `failed`, `trace_id`, `span_id` and `parent_span_id`.',
     parse: parseExpressions,
     diagnose: diagnoseExpressions,
     default: '<start,service,operation,duration_ms,failed,span_id,trace_id>',
   },
   format: createChoiceSetting(
     exportFormats,
-    '<otlp if --output ends in .jsonl or .json, and otherwise csv>',
-    'Output format: `csv`, or `otlp` for JSON lines that `quorate import` reads.',
+    '<that of the extension of --output, or else csv>',
+    'Output format: `csv`, `xlsx` for a spreadsheet with typed cells, or `otlp` for JSON lines that `quorate import` reads.',
   ),
   archive: archiveReportSetting,
   ...exportFileSettings,
@@ -43,11 +44,11 @@ const traceExportSettings = defineSettings({
 
 export const traceExport = defineClientCommand({
   command: 'export [query..]',
-  describe: 'Export all matching spans as CSV or OTLP JSON lines',
+  describe: 'Export all matching spans as CSV, xlsx or OTLP JSON lines',
   args: { query: 'Search query; omit it to export all spans' },
   settings: traceExportSettings,
   examples: {
-    '$0 trace export payment.merchant=m0 --range last-month --columns start,order.id,payment.cents --output m0.csv':
+    '$0 trace export payment.merchant=m0 --range last-month --columns start,order.id,payment.cents --output m0.xlsx':
       "A spreadsheet of one merchant's payments",
     '$0 trace export service:billing --range yesterday --format otlp --output billing.jsonl':
       'The spans themselves, for `quorate import`',
@@ -60,9 +61,9 @@ export const traceExport = defineClientCommand({
 
 async function exportSpans(q: string, settings: ClientSettings<typeof traceExportSettings>): Promise<void> {
   const { url, columns, output, bom, consistency } = settings;
-  const format = settings.format ?? (/\.(?:nd)?jsonl?$/i.test(output ?? '') ? 'otlp' : 'csv');
-  if (format !== 'csv' && (columns !== null || bom))
-    throw new ConfigError(`${bom ? '--bom' : '--columns'} applies only to CSV: omit it, or use --format csv`);
+  const { format, isGzipped } = resolveOutputFormat(settings, exportFormats);
+  if (format === 'otlp' && columns !== null)
+    throw new ConfigError('--columns applies only to CSV and xlsx: omit it, or use --format csv');
   const range = resolveReportRange(settings);
   const query = new URLSearchParams(formatQueryString({ q, format, ...range, consistency }));
   for (const column of columns ?? []) query.append('column', column);
@@ -76,7 +77,8 @@ async function exportSpans(q: string, settings: ClientSettings<typeof traceExpor
     path,
     output,
     bom,
-    rangeText: describeReportRange(range),
-    rowName: format === 'csv' ? 'row' : 'span',
+    format,
+    isGzipped,
+    requestedScope: toRequestedScope(range),
   });
 }

@@ -23,7 +23,7 @@ import {
   abbreviateTraceId,
   type SearchTableOptions,
 } from './search-table.ts';
-import { formatJsonLine, shouldUseColor } from '../../output/terminal-text.ts';
+import { formatJsonLine, sanitizeForTerminal, shouldUseColor } from '../../output/terminal-text.ts';
 import { printArchiveScanEstimate } from './archive-estimate.ts';
 import { showGroups } from './trace-groups.ts';
 import { showTrace } from './trace-get.ts';
@@ -104,6 +104,7 @@ export const traceSearch = defineClientCommand({
       bar.clear();
       reportQueryError(query, error);
     }
+    for (const warning of pager.warnings) process.stderr.write(`${sanitizeForTerminal(warning)}\n`);
     const failure = formatGapWarning(omitCellGaps(pager.gaps).filter(isFailureGap), 'time range');
     if (failure !== null) throw new CommandError(`the result is incomplete. ${failure}`);
   },

@@ -8,7 +8,7 @@ import { hourMs, minuteMs } from '../../../common/units.ts';
 import type { ReadView } from '../../../query/read-view.ts';
 import type { SearchOptions } from '../../../query/search/search.ts';
 import type { TimeRangeNs } from '../../../query/time-range.ts';
-import type { ArchivedFile } from '../../../store/log/archive-record.ts';
+import type { RangeCoverage } from '../../range-coverage.ts';
 import { estimateArchiveScan } from '../archive-finder.ts';
 import { createStaleSnapshotError } from '../../views/long-query.ts';
 import { ArchiveScan, selectRecordFiles } from './archive-scan.ts';
@@ -17,9 +17,8 @@ export interface ArchiveViewDeps {
   readonly archive: ReadableArchive | null;
   /** The last expired entry of the log, or null if none has expired. */
   readonly getBase: () => { readonly index: number; readonly timeMs: number } | null;
-  readonly findRangeGaps: (files: readonly ArchivedFile[], time: TimeRangeNs) => readonly Gap[];
+  readonly coverage: RangeCoverage;
   readonly findUnadoptedFaults: (time: TimeRangeNs) => Promise<readonly FileFault[]>;
-  readonly getOldestCoveredMs: (files: readonly ArchivedFile[]) => number;
 }
 
 /** Retention trims in steps, so it can advance by more than the duration of the query. */
@@ -42,9 +41,9 @@ export async function withArchive(view: ReadView, deps: ArchiveViewDeps): Promis
   let gaps: readonly Gap[] = [];
   return {
     ...view,
-    findRangeGaps: (time) => mergeGaps(deps.findRangeGaps(files, time), gaps),
+    findRangeGaps: (time, traces) => mergeGaps(deps.coverage.findGaps({ time, traces, files }), gaps),
     archive: {
-      getRetainedFromMs: () => deps.getOldestCoveredMs(files),
+      getRetainedFromMs: (time, traces) => deps.coverage.getRetainedFromMs({ time, traces, files }),
       mayHaveRecords: (time) => selectRecordFiles(visibleFiles, time).length > 0,
       async scanSpans(selection, scanView, sink, isDone = () => false) {
         const scan = new ArchiveScan(scanView, scanner, selection);

@@ -1,0 +1,52 @@
+/** Counts the spans of an export over time, to plan its queries. */
+import type { Gap } from '../../common/gaps.ts';
+import type { TraceCondition } from '../../query/language/query.ts';
+import { createMeasureGrid } from '../../query/measure/measure-plan.ts';
+import { getStepRange } from '../../query/scan/step-grid.ts';
+import type { TimeRangeNs } from '../../query/time-range.ts';
+import { measureSpans } from '../../service/measure-spans.ts';
+import type { Consistency } from '../../service/views/consistency.ts';
+import { resolveMeasureSteps } from '../parameters/measure-steps.ts';
+import type { RunQuery } from './export-part.ts';
+
+export interface CountedQuery {
+  readonly traces: TraceCondition;
+  readonly consistency: Consistency | null;
+  readonly includesArchive?: boolean | undefined;
+}
+
+export interface Slice extends TimeRangeNs {
+  /** After a timeout, this is too low. */
+  readonly count: number;
+}
+
+export interface SpanCounts {
+  /** They cover the whole range. */
+  readonly slices: readonly Slice[];
+  readonly hasTimedOut: boolean;
+  /** A lower bound on the spans. */
+  readonly minTotal: number;
+  /** Without a timeout, which only makes the export slower. */
+  readonly gaps: readonly Gap[];
+}
+
+/** The slices are longer than `stepMs` if there would be too many. */
+export function countSpans(run: RunQuery, query: CountedQuery, time: TimeRangeNs, stepMs: number): Promise<SpanCounts> {
+  const { traces, consistency, includesArchive = false } = query;
+  const steps = { time, ...resolveMeasureSteps(stepMs, time, null) };
+  const grid = createMeasureGrid(steps);
+  return run(async (reads) => {
+    const request = { traces, includesArchive, measures: [{ kind: 'count' }], ...steps } as const;
+    const { result, gaps } = await measureSpans(reads, consistency, request);
+    const { total, counted, notSearched } = result;
+    return {
+      slices: Array.from({ length: grid.count }, (_, step) => ({
+        ...getStepRange(grid, step),
+        count: Number(total.series?.[0]?.[step] ?? 0),
+      })),
+      hasTimedOut: notSearched.some(({ reason }) => reason === 'timeout'),
+      minTotal: counted === 'all' ? total.spans : 'atLeast' in counted ? counted.atLeast : 0,
+      gaps: gaps.filter(({ kind }) => kind !== 'not-searched'),
+    };
+  });
+}

@@ -1,0 +1,33 @@
+/** Runs an aggregation for a client, and adds what its reader must know to reconcile the rows with the stored spans. */
+import type { AggregateResponse } from '../../common/aggregate-response.ts';
+import { describeGroupOverlap } from '../../common/aggregate-table.ts';
+import { hasGap } from '../../common/gaps.ts';
+import type { MeasureRequest } from '../../query/measure/group-ranking.ts';
+import { measureSpans } from '../../service/measure-spans.ts';
+import type { AggregationResult, Consistency } from '../../service/views/consistency.ts';
+import { listAmountOperands, listOrphanWarnings, type ReportReads } from './orphan-warnings.ts';
+import type { Report } from './report-request.ts';
+
+export const describeAbsentName = (kind: 'key' | 'column', name: string): string =>
+  `No span in the result has a value for the ${kind} ${name}: check its spelling.`;
+
+export async function runAggregateReport(
+  reads: ReportReads,
+  consistency: Consistency | null,
+  { request, scope, warnings }: Report<MeasureRequest>,
+): Promise<AggregationResult<AggregateResponse>> {
+  const { result, ...freshness } = await measureSpans(reads.reads, consistency, request);
+  const { by, total } = result;
+  const names = hasGap(freshness.gaps, 'not-searched') ? [] : listAmountOperands(request.measures);
+  const allWarnings = [
+    ...result.warnings,
+    ...warnings,
+    ...[describeGroupOverlap(result)].filter((warning) => warning !== null),
+    // The spans that an incomplete result lacks may have the key.
+    ...by
+      .filter(({ missing }) => result.isComplete && total.spans > 0 && missing === total.spans)
+      .map(({ name }) => describeAbsentName('key', name)),
+    ...(await listOrphanWarnings(reads, { ...request, names, consistency })),
+  ];
+  return { ...freshness, result: { ...result, warnings: allWarnings, scope } };
+}

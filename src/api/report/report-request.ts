@@ -1,0 +1,162 @@
+/**
+ * Resolves the parameters of a report: an aggregation or an export. Each report states the scope that this gives it, and
+ * warns wherever that differs from what the request seems to ask for.
+ */
+import { formatCalendarStep, getNominalStepMs } from '../../common/calendar.ts';
+import { badRequest } from '../../common/errors.ts';
+import { formatCount } from '../../common/format.ts';
+import { limits } from '../../common/limits.ts';
+import { formatMeasure, parseMeasure, type SpanMeasure } from '../../common/measures.ts';
+import type { ReportScope } from '../../common/report-scope.ts';
+import { listTimeZoneWarnings, toWallMs } from '../../common/time-zone.ts';
+import { hourMs, minuteMs, nsPerMs } from '../../common/units.ts';
+import { computeMaxSeries } from '../../query/counts.ts';
+import { buildDurationCondition, narrowQuery } from '../../query/language/query-rewrites.ts';
+import type { TraceCondition } from '../../query/language/query.ts';
+import type { MeasureRequest } from '../../query/measure/group-ranking.ts';
+import { maxTimestampNs, type TimeRangeNs } from '../../query/time-range.ts';
+import {
+  chartStepBounds,
+  type RequestedStep,
+  resolveMeasureSteps,
+  type StepBounds,
+} from '../parameters/measure-steps.ts';
+import type { RawParameters } from '../parameters/parameters.ts';
+import { expandNamedRange, resolveAggregationRange } from '../parameters/time-range.ts';
+import type { QueryParameters } from '../v1/route.ts';
+import type { routes } from '../v1/routes.ts';
+
+export interface Report<Request> {
+  readonly request: Request;
+  readonly scope: ReportScope;
+  readonly warnings: readonly string[];
+}
+
+interface RequestInput<Query> {
+  readonly query: Query;
+  /** The parameters before parsing. */
+  readonly raw: RawParameters;
+  readonly nowMs: number;
+}
+
+type SelectionParameters = Pick<
+  QueryParameters<typeof routes.exportSpans>,
+  'q' | 'from' | 'to' | 'range' | 'timeZone' | 'over' | 'upTo'
+> & { readonly toInclusive?: boolean };
+
+type MeasureParameters = Omit<QueryParameters<typeof routes.exportGroups>, 'format'> &
+  Partial<Pick<QueryParameters<typeof routes.aggregateSpans>, 'heatmap' | 'limit' | 'toInclusive'>>;
+
+/** A date or a time of day without `Z` or an offset. */
+const localTimePattern = /^\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d(?::\d\d)?(?:[.,]\d+)?)?$/i;
+
+const toMs = (ns: bigint): number => Number(ns / nsPerMs);
+
+/** `defaults` are the bounds of a request without any. Throws `bad-request`. */
+export function resolveSelection(
+  { query, raw, nowMs }: RequestInput<SelectionParameters>,
+  defaults: { readonly from: bigint | null; readonly to: bigint },
+): Report<{ readonly traces: TraceCondition; readonly time: TimeRangeNs }> {
+  const { q, toInclusive = false } = query;
+  const timeZone = query.timeZone ?? 'UTC';
+  const bounds = expandNamedRange(query, nowMs);
+  const range = { from: bounds.from ?? defaults.from, to: bounds.to ?? defaults.to, toInclusive };
+  const time = resolveAggregationRange(range, nowMs, q.lastMs);
+  const durations = buildDurationCondition({ exclusiveMinNs: query.over, inclusiveMaxNs: query.upTo });
+  const warnings = listTimeZoneWarnings(timeZone);
+  for (const name of ['from', 'to'] as const) {
+    const text = raw[name];
+    const ms = toMs(bounds[name] ?? 0n);
+    if (typeof text === 'string' && localTimePattern.test(text.trim()) && toWallMs(timeZone, ms) !== ms)
+      warnings.push(
+        `"${name}" has no offset, so it was read in UTC, and not in ${timeZone}: add the offset, or use range.`,
+      );
+  }
+  // The web UI adds a start that it has rounded down.
+  const isNarrowed = q.lastMs !== null && bounds.from !== null && time.fromNs > bounds.from;
+  if (isNarrowed && !String(raw['from']).startsWith('now-'))
+    warnings.push('The condition `last:` in the query shortens the requested time range: use only one of them.');
+  return {
+    request: { traces: durations === null ? q.traces : narrowQuery(q.traces, durations), time },
+    scope: {
+      fromMs: time.fromNs === 0n ? null : toMs(time.fromNs),
+      toMs: time.toNs >= maxTimestampNs ? null : toMs(time.toNs + nsPerMs),
+      step: null,
+      timeZone,
+    },
+    warnings,
+  };
+}
+
+/** An export computes each step separately, so it allows far more of them. Throws `bad-request`. */
+export function resolveMeasureReport(
+  input: RequestInput<MeasureParameters>,
+  purpose: 'chart' | 'export',
+): Report<MeasureRequest> {
+  const { query, nowMs } = input;
+  const { by, measure, order, step, timeZone, limit = Infinity } = query;
+  // Other routes end a minute from now by default, which would lower the rates.
+  const selection = resolveSelection(input, { from: null, to: BigInt(Math.floor(nowMs)) * nsPerMs });
+  const { time } = selection.request;
+  const rangeMs = Math.max(1, toMs(time.toNs + 1n - time.fromNs));
+  const measures: readonly SpanMeasure[] = measure.length === 0 ? [{ kind: 'count' }] : measure;
+  const bounds = purpose === 'chart' ? chartStepBounds : { maxSteps: limits.exportStepsMax, unitMs: 1 };
+  const { stepMs = null, zonedSteps } = step === null ? {} : resolveMeasureSteps(step, time, timeZone, bounds);
+  const isMonthly = typeof step === 'object' && step?.unit === 'mo';
+  const request = {
+    ...selection.request,
+    includesArchive: query.archive,
+    measures,
+    by,
+    stepMs,
+    ...(zonedSteps && { zonedSteps }),
+    timeZone: timeZone ?? (isMonthly ? 'UTC' : undefined),
+    heatmap: query.heatmap || null,
+    sortPosition: query.sort ? findSortPosition(query.sort, measures) : 0,
+    order,
+    isEstimate: query.estimate,
+    limit: Math.min(limit, computeMaxSeries(measures.length * Math.ceil(rangeMs / (stepMs ?? rangeMs)))),
+  };
+  if (step === null) return { ...selection, request };
+  const usedStep = formatUsedStep(step, request);
+  const stepWarnings = listStepWarnings(step, { text: usedStep, ms: stepMs ?? 0 }, rangeMs, bounds);
+  return { request, scope: { ...selection.scope, step: usedStep }, warnings: [...selection.warnings, ...stepWarnings] };
+}
+
+function findSortPosition(sort: string, measures: readonly SpanMeasure[]): number {
+  const names = measures.map(formatMeasure);
+  const position = names.indexOf(formatMeasure(parseMeasure(sort)));
+  if (position >= 0) return position;
+  throw badRequest(`sort must be one of the requested measures: ${names.join(', ')}`);
+}
+
+/** Never uses days, which stand for those of the calendar. */
+function formatFixedStep(stepMs: number): string {
+  const units = Object.entries({ h: hourMs, m: minuteMs, s: 1_000 });
+  const [unit, unitMs] = units.find(([, ms]) => stepMs % ms === 0) ?? ['ms', 1];
+  return `${stepMs / unitMs}${unit}`;
+}
+
+function formatUsedStep(step: RequestedStep, { stepMs, zonedSteps, timeZone }: MeasureRequest): string {
+  if (typeof step === 'object' && timeZone !== undefined)
+    return formatCalendarStep({ ...step, count: (stepMs ?? 0) / getNominalStepMs({ ...step, count: 1 }) });
+  return zonedSteps !== undefined && /\D$/.test(zonedSteps.step) ? zonedSteps.step : formatFixedStep(stepMs ?? 0);
+}
+
+function listStepWarnings(
+  step: RequestedStep,
+  used: { readonly text: string; readonly ms: number },
+  rangeMs: number,
+  bounds: StepBounds,
+): string[] {
+  if (step === 'auto') return [];
+  const requestedMs = typeof step === 'object' ? getNominalStepMs(step) : step;
+  if (used.ms === requestedMs) return [];
+  const change = `The step is ${used.text} instead of ${typeof step === 'object' ? formatCalendarStep(step) : formatFixedStep(step)}`;
+  if (bounds !== chartStepBounds) return [`${change}, because the time range has too many steps: narrow it.`];
+  const reason =
+    requestedMs * bounds.maxSteps < rangeMs
+      ? `a result has at most ${formatCount(bounds.maxSteps)} steps`
+      : 'steps are whole seconds';
+  return [`${change}, because ${reason}: export the groups with --all, or from /api/v1/export/groups, to keep it.`];
+}

@@ -1,0 +1,53 @@
+/**
+ * Keeps a search from listing a trace that may match only because some of its spans have expired, such as one that seems
+ * to lack a span. Joins apply the same rule (join/trace-join.ts).
+ */
+import { type Gap, mergeGaps } from '../../common/gaps.ts';
+import { TraceMatcher } from '../filter/trace-matcher.ts';
+import type { JoinSource } from '../join/join-source.ts';
+import { toMonotoneCondition } from '../join/trace-join.ts';
+import type { TraceCondition } from '../language/query.ts';
+import type { SpanSlice } from '../scan/span-slice.ts';
+import { allTime } from '../time-range.ts';
+
+export interface ExpirySource extends Pick<JoinSource, 'mayLackSpans'> {
+  /** Resolves with a gap if the trace is known to be partly expired. */
+  readonly findGaps: (traceId: Uint8Array) => Promise<readonly Gap[]>;
+}
+
+export type PartialTraceTest = (spans: readonly SpanSlice[]) => Generator<void, boolean, void>;
+
+const isMonotone = (query: TraceCondition): boolean =>
+  'operands' in query ? query.operands.every(isMonotone) : toMonotoneCondition(query) === query;
+
+export class PartialTraceFilter {
+  /** Nonempty once a trace has been omitted. */
+  gaps: readonly Gap[] = [];
+  readonly #source: ExpirySource;
+
+  constructor(source: ExpirySource) {
+    this.#source = source;
+  }
+
+  /** Returns null if no expired span can make a trace match. Each test returns true if its trace must be omitted. */
+  compile(query: TraceCondition): ((traceId: Uint8Array) => Promise<PartialTraceTest>) | null {
+    if (isMonotone(query)) return null;
+    const proof = new TraceMatcher(toMonotoneCondition(query), allTime);
+    return async (traceId) => {
+      const knownGaps = await this.#source.findGaps(traceId);
+      return (spans) => this.#isUnproven(proof, spans, knownGaps);
+    };
+  }
+
+  *#isUnproven(
+    proof: TraceMatcher,
+    spans: readonly SpanSlice[],
+    knownGaps: readonly Gap[],
+  ): Generator<void, boolean, void> {
+    if (knownGaps.length === 0 && (yield* this.#source.mayLackSpans?.(spans) ?? []) !== true) return false;
+    yield* proof.evaluate(spans);
+    if (proof.rank !== null) return false;
+    this.gaps = mergeGaps(this.gaps, knownGaps.length === 0 ? [{ kind: 'expired' }] : knownGaps);
+    return true;
+  }
+}

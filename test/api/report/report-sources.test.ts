@@ -1,0 +1,146 @@
+/** Whether a report is complete follows from what the log, the archive and each cell have. */
+import { connect } from 'node:net';
+import { join } from 'node:path';
+import { text as readText } from 'node:stream/consumers';
+import { Packr } from 'msgpackr';
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { dayMs, hourMs } from '../../../src/common/units.ts';
+import { runCli } from '../../cli/run-quorate.ts';
+import { FederatedCells } from '../../gateway/federation/federated-cells.ts';
+import { restartWithArchiveOnly } from '../../support/archived-node.ts';
+import { createTestDirectory } from '../../support/fixtures.ts';
+import { deriveTraceId, getJson, sendSpans } from '../../support/json-spans.ts';
+import { eventually } from '../../support/quorate-client.ts';
+import { fetchAggregate } from '../query/aggregate-client.ts';
+import { TestNode } from '../test-node.ts';
+import { buildUrl, createSpan, fetchExport } from './report-client.ts';
+
+const directory = createTestDirectory('report-sources', afterAll);
+const startMs = Date.now() - 1_000;
+/** The starts of two archived spans whose clocks were ahead. */
+const aheadMs = [startMs + 2 * dayMs, startMs + 400 * dayMs];
+const grafana = { 'user-agent': 'Go-http-client/1.1' };
+let node: TestNode;
+let cells: FederatedCells;
+let laterMs: number;
+
+beforeAll(async () => {
+  const options = { archive: { location: join(directory, 'archive'), everyMs: 1_000, keep: [], duckdb: null } };
+  const [first, other] = await Promise.all([TestNode.start(options), TestNode.start()]);
+  const ledgers = ['split', 'partial'].map((trace) => ({ ...createSpan(`${trace} ledger`, 'ledger', startMs), trace }));
+  await sendSpans(first.url, [...ledgers, ...aheadMs.map((ms) => createSpan(`ahead ${ms}`, 'ahead', ms))]);
+  node = await restartWithArchiveOnly(first, options, 4);
+  laterMs = Date.now() + 1_000;
+  await sendSpans(node.url, [createSpan('partial', 'pay', laterMs)]);
+  await sendSpans(other.url, [createSpan('split', 'pay', startMs), createSpan('unbooked', 'pay', laterMs)]);
+  cells = await FederatedCells.fromNodes([node, other]);
+  await eventually(
+    'the times of the outliers are known',
+    async () => (await fetchAggregate(node.url, { from: startMs + hourMs, to: startMs + dayMs })).isComplete,
+  );
+});
+afterEach(() => {
+  cells.responseTransforms.clear();
+  cells.downCells.clear();
+});
+afterAll(() => cells.stop());
+
+describe.each(['node', 'gateway'])('on a %s', (target) => {
+  const getUrl = (): string => (target === 'node' ? node : cells).url;
+
+  test.each(['aggregate', 'groups', 'traces', 'traces/histogram', 'export/spans', 'export/groups'])(
+    '/%s reports exactly the ranges of which the archive has spans',
+    async (path) => {
+      const readGaps = async (from: number): Promise<string | null> => {
+        const parameters = { from, to: from + hourMs, ...(path === 'groups' && { by: 'service' }) };
+        const response = await fetch(buildUrl(getUrl(), path, parameters), {
+          headers: { accept: path.startsWith('export') ? 'application/x-ndjson' : '*/*' },
+        });
+        return `${response.headers.get('quorate-gaps')} ${await response.text()}`;
+      };
+      for (const from of [startMs, ...aheadMs])
+        expect(await readGaps(from - 1_000)).toContain('expired; archived=true');
+      for (const from of [startMs - dayMs, startMs + dayMs, startMs + 3 * dayMs])
+        expect(await readGaps(from)).not.toContain('archived=true');
+    },
+  );
+
+  test.each(['csv', 'otlp', 'xlsx'])(
+    'an export in %s without a start is incomplete, and names --archive',
+    async (format) => {
+      const { isComplete, warnings, table } = await fetchExport(getUrl(), 'spans', { format });
+      expect([isComplete, warnings[0]]).toEqual([false, expect.stringContaining('--archive')]);
+      if (format === 'xlsx') expect(table.at(-1)?.[0]).toContain('INCOMPLETE EXPORT');
+    },
+  );
+
+  test('no join, export or search lists a trace whose missing span has expired', async () => {
+    const request = { q: '{service:pay} !{service:ledger}', from: startMs - hourMs, to: laterMs + hourMs };
+    const expected = target === 'node' ? [] : [deriveTraceId('unbooked')];
+    const { groups } = await fetchAggregate(getUrl(), { ...request, by: 'trace' });
+    expect(groups.map(({ key }) => key[0])).toEqual(expected);
+    expect((await fetchExport(getUrl(), 'spans', { ...request, column: 'trace_id' })).table.flat()).toEqual(expected);
+    for (const order of ['newest', 'oldest']) {
+      const page = await getJson<{ traces: { traceId: string }[] }>(`${getUrl()}/api/v1/traces`, {
+        q: request.q,
+        order,
+      });
+      expect(page.traces.map(({ traceId }) => traceId)).toEqual(expected);
+    }
+  });
+
+  test("Grafana's plugin gets a row with a span, and a series with the grouping label", async () => {
+    const range = { start: String(Math.floor(startMs / 1_000) - 600), end: String(Math.floor(laterMs / 1_000) + 60) };
+    const { traces } = await getJson<{ traces: object[] }>(
+      `${getUrl()}/tempo/api/search`,
+      { q: '{}', ...range },
+      grafana,
+    );
+    expect(traces[0]).toMatchObject({ spanSets: [{ spans: [{ name: expect.stringContaining('--archive') }] }] });
+    const q = '{} | count_over_time() by (resource.service.name)';
+    const { series } = await getJson<{ series: object[] }>(
+      `${getUrl()}/tempo/api/metrics/query_range`,
+      { q, ...range, step: '60s' },
+      grafana,
+    );
+    const value = { stringValue: expect.stringContaining('Incomplete') };
+    expect(series[0]).toMatchObject({
+      labels: [
+        { key: 'warning', value },
+        { key: 'resource.service.name', value },
+      ],
+    });
+  });
+});
+
+test("Grafana's metric fails if a cell is missing", async () => {
+  cells.downCells.add(1);
+  const url = `${cells.url}/tempo/api/metrics/query?q={} | rate()&consistency=stale`;
+  expect([(await fetch(url)).status, (await fetch(url, { headers: grafana })).status]).toEqual([200, 503]);
+});
+
+test('a gateway finds the archived spans of a cell that does not report them, as in release 1.1.0', async () => {
+  const packr = new Packr({ useRecords: false });
+  cells.responseTransforms.set(0, (body) =>
+    body.includes('reportsArchivedGap') ? packr.pack({ ...packr.unpack(body), reportsArchivedGap: false }) : body,
+  );
+  const paths: string[] = [];
+  cells.pathTransforms.set(0, (path) => (paths.push(path) > 0 ? path : ''));
+  expect((await fetchAggregate(cells.url, { from: startMs - hourMs })).warnings).toEqual([
+    expect.stringContaining('--archive'),
+  ]);
+  expect(paths.some((path) => path.startsWith('/api/v1/traces/archived'))).toBe(true);
+});
+
+test('over HTTP/1.0, an incomplete export is an error', async () => {
+  const socket = connect(node.node.http.port, '127.0.0.1');
+  socket.write('GET /api/v1/export/spans HTTP/1.0\r\n\r\n');
+  expect(await readText(socket)).toMatch(/^HTTP\S+ 410[^]*--archive/);
+});
+
+test('the CLI fails without --archive', async () => {
+  expect(await runCli(['trace', 'export', '--url', node.url])).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('--archive'),
+  });
+});
