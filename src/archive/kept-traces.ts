@@ -101,7 +101,7 @@ function listTenants(entries: readonly JournalEntry[], { keep }: Period): string
 
 /**
  * Returns the entry time since which the selected traces are in the archive or the log, unless a file was lost. Returns
- * Infinity if the rules guarantee nothing. `nowMs` must not precede the time by which files have expired.
+ * Infinity if no file has expired, or if the rules guarantee nothing. `nowMs` must not precede the expiry of any file.
  */
 export function findKeptFromMs(
   entries: readonly JournalEntry[],
@@ -109,6 +109,7 @@ export function findKeptFromMs(
   { traces, time, tenants }: TraceSelection,
   nowMs: number,
 ): number {
+  if (listExpiredFiles(entries).length === 0) return Infinity;
   const hasExpiredUnarchived = base.position.index > (entries.at(-1)?.to ?? 0);
   if (hasExpiredUnarchived || listUngovernedFiles(entries).some((file) => overlapsTime(file, time))) return Infinity;
   const hasBegunLate = (entries[0]?.to ?? 0) > 0;

@@ -5,7 +5,7 @@
 import { expect, test, vi } from 'vitest';
 import { findOrderedTraces } from '../../src/api/query/ordered-traces.ts';
 import type { TraceLocation } from '../../src/archive/archive-reader.ts';
-import { isPermanentGap } from '../../src/common/gaps.ts';
+import { archivedGap, isPermanentGap } from '../../src/common/gaps.ts';
 import { type Limits, limits } from '../../src/common/limits.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { allTime } from '../../src/query/time-range.ts';
@@ -130,7 +130,7 @@ test('a lookup continues in the archive if its remaining blocks expire between t
 test.each([
   ['fails if it includes the archive', request, { code: 'unavailable' }],
   ['succeeds if they are outside its time range', { ...request, time: { fromNs: 0n, toNs: 9n } }, { next: null }],
-  ['reports the expiry if it covers only the log', logRequest, { gaps: [{ kind: 'expired' }] }],
+  ['reports the expiry if it covers only the log', logRequest, { gaps: [{ kind: 'expired' }, archivedGap] }],
 ])('a search whose index windows are dropped while it runs %s', async (_, pageRequest, expected) => {
   const { cluster, store, writeSpan, dropWindowOf } = await startCluster();
   const index = await writeSpan(1, 'only');
@@ -161,5 +161,5 @@ test('an ordered search reports that part of its time range has expired', async 
   const index = await writeSpan(1, 'oldest');
   expect(await findOldest()).toMatchObject({ end: { gaps: [] } });
   await expireThrough(index);
-  expect(await findOldest()).toMatchObject({ end: { gaps: [{ kind: 'expired' }] } });
+  expect(await findOldest()).toMatchObject({ end: { gaps: [{ kind: 'expired' }, archivedGap] } });
 });
