@@ -93,6 +93,7 @@ test('a cell of release 1.0.0 makes decimal sums and new names approximate, but 
   });
   expect((await fetchAggregate(cells.url, { ...parameters, by: 'model' })).warnings).toEqual([
     expect.stringContaining('upgrade'),
+    expect.stringContaining('No span'),
   ]);
 });
 
