@@ -5,6 +5,7 @@
  */
 import { limits } from '../common/limits.ts';
 
+const minWindowBytes = 16 * 1024;
 /** From this size, the limits on the number of blocks are the tighter ones. */
 const maxWindowBytes = (limits.blocksInFlightMax + limits.overdueBlocksInFlightMax) * limits.blockRawBytesTarget;
 
@@ -26,13 +27,16 @@ export class CongestionWindow {
     this.#inFlightBytes += bytes;
   }
 
-  /** The window doubles with each round trip while blocks are fast, and is halved by a slow one. */
+  /**
+   * The window doubles with each round trip while blocks are fast, and is halved by a slow one. In between, it grows
+   * gradually, because the delay may come from a slow disk or a distant leader, which a larger block does not worsen.
+   */
   onCompleted(bytes: number, elapsedMs: number): void {
     this.#inFlightBytes -= bytes;
     const deadlineShare = elapsedMs / limits.writeDeadlineMs;
-    if (deadlineShare > 3 / 4) this.#windowBytes = 0;
-    else if (deadlineShare > 1 / 3) this.#windowBytes /= 2;
-    else if (deadlineShare < 1 / 6) this.#windowBytes += bytes;
+    if (deadlineShare > 3 / 4) this.#windowBytes = minWindowBytes;
+    else if (deadlineShare > 1 / 3) this.#windowBytes = Math.max(minWindowBytes, this.#windowBytes / 2);
+    else this.#windowBytes += deadlineShare > 1 / 6 ? bytes / 4 : bytes;
     if (this.#windowBytes >= maxWindowBytes) this.#windowBytes = Infinity;
   }
 }

@@ -136,3 +136,25 @@ test('the repair of a corrupt entry takes at most one copy from each peer', asyn
   await cluster.runUntil(() => follower.runningStore.cluster.logRepairs.repaired === 1);
   expect(countSent(cluster, 'fetched')).toBeLessThanOrEqual(2);
 });
+
+test.each([300, 20_000])(
+  'slow disks carry exports of %i bytes again after one block was nearly late',
+  async (bytes) => {
+    const { cluster, followers } = await TcpCluster.start();
+    const [follower] = followers;
+    for (const { disk } of cluster.nodes) disk.latency = { ...disk.latency, syncMs: [400, 400], slowChance: 0 };
+    await cluster.runFor(3_000);
+    void cluster.export(follower, 500);
+    await cluster.runFor(5);
+    follower.pauseFor(0.8 * limits.writeDeadlineMs);
+    await cluster.runFor(2 * limits.writeDeadlineMs);
+    const results: Promise<boolean>[] = [];
+    for (let n = 0; n < 600; n += 1) {
+      results.push(cluster.export(follower, bytes));
+      await cluster.runFor(50);
+    }
+    // Small exports fit the smallest window. For larger ones, it must first grow.
+    const settled = await cluster.scheduler.complete(Promise.all(results.slice(bytes < 1_000 ? 0 : 400)));
+    expect(new Set(settled)).toEqual(new Set([true]));
+  },
+);
