@@ -11,9 +11,9 @@
  * gets no requests, even if no other member is left.
  */
 import { busyHeader } from '../api/http/error-responses.ts';
-import type { CellConfig, CellState } from '../config/cells-file.ts';
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
+import type { CellConfig, CellState } from '../config/cells-file.ts';
 import type { Random } from '../platform/random.ts';
 import { findClusterMismatch } from '../raft/cluster-id.ts';
 import { createArchiveUnreadableError, requireArchiveHeader } from '../service/archive/archive-lookup.ts';
@@ -157,6 +157,15 @@ export class Cell {
     return this.members.some(({ hasResponded, isDown }) => hasResponded && !isDown);
   }
 
+  /** Null unless the only members that respond are outdated. The newer view may be that of a member that is down. */
+  get outdatedMembersAdvice(): string | null {
+    const reasons = this.knownMembers.flatMap(({ url, isDown, outdatedReason }) =>
+      isDown || outdatedReason === null ? [] : [`${url} (${outdatedReason})`],
+    );
+    if (this.isReachable || reasons.length === 0) return null;
+    return `only outdated members respond to the gateway: ${reasons.join(', ')}. Start the other members. If they are permanently lost, restart the gateway`;
+  }
+
   /** Whether the cell is writable, and some member accepts spans. */
   get canAcceptSpans(): boolean {
     return (
@@ -190,7 +199,7 @@ export class Cell {
     const leader =
       shouldPreferLeader && this.members.find(({ isReady, status }) => isReady && status?.role === 'leader');
     const firstMember = leader || this.#pickMember(kind, null);
-    if (firstMember === null) throw createNoResponseError();
+    if (firstMember === null) throw this.#createNoResponseError();
     const response = await this.#trySend(firstMember, request);
     if (response !== null && !shouldTryAnotherMember(response)) return response;
     // A member that took this long to return 503 was waiting for a quorum. The next one would wait as long, and the
@@ -208,8 +217,16 @@ export class Cell {
       }
     }
     signal?.throwIfAborted();
-    if (response === null) throw createNoResponseError();
+    if (response === null) throw this.#createNoResponseError();
     return response;
+  }
+
+  #createNoResponseError(): QuorateError {
+    return new QuorateError(
+      'unavailable',
+      this.outdatedMembersAdvice ??
+        'no cluster member responded to the gateway in time: check that the nodes are running and that --members or --cells has the correct URLs',
+    );
   }
 
   /** Returns null if the member did not respond. */
@@ -299,7 +316,7 @@ export class Cell {
       if (response !== null) return response;
       triedMember = member;
     }
-    throw createNoResponseError();
+    throw this.#createNoResponseError();
   }
 
   async close(): Promise<void> {
@@ -436,9 +453,3 @@ export class Cell {
     if (reportedFlags.length > 0) this.#mayNeedWholeTraces = reportedFlags.includes(true);
   }
 }
-
-const createNoResponseError = (): QuorateError =>
-  new QuorateError(
-    'unavailable',
-    'no cluster member responded to the gateway in time: check that the nodes are running and that --members or --cells has the correct URLs',
-  );

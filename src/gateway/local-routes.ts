@@ -1,11 +1,11 @@
 /** The routes that a gateway serves itself: health probes, metrics and the OpenAPI document. */
 import type { FastifyInstance } from 'fastify';
-import { serveMetrics } from '../api/metrics/metrics-routes.ts';
-import type { ServerOptions } from '../api/api-options.ts';
 import { serveHealthProbes } from '../api/admin/health-routes.ts';
+import type { ServerOptions } from '../api/api-options.ts';
+import { serveMetrics } from '../api/metrics/metrics-routes.ts';
 import { openApiRoute } from '../api/v1/openapi-route.ts';
-import type { Cell } from './cell.ts';
 import type { CellPool } from './cells.ts';
+import type { Cell } from './cell.ts';
 
 export async function localRoutes(
   server: FastifyInstance,
@@ -17,7 +17,8 @@ export async function localRoutes(
     const ready = cells.all.some((cell) => cell.isReachable);
     const notReadyReason = ready
       ? null
-      : 'no cluster member is reachable from this gateway: check that the nodes are running and that --members or --cells has the correct URLs';
+      : (cells.all.map((cell) => cell.outdatedMembersAdvice).find((advice) => advice !== null) ??
+        'no cluster member is reachable from this gateway: check that the nodes are running and that --members or --cells has the correct URLs');
     return { ready, waiting: notReadyReason };
   });
 

@@ -219,8 +219,8 @@ export class LogGroup {
     this.settings = new SharedSettings({ ...sharedDeps, metadata });
     this.policy = new PolicyGuard({ ...sharedDeps, metadata, localWrites, settings: this.settings });
     this.leadership = new LeadershipManager(sharedDeps);
-    const { leadership } = this;
-    this.stopCoordinator = new StopCoordinator({ ...sharedDeps, leadership, broadcastReport });
+    const { leadership, readiness } = this;
+    this.stopCoordinator = new StopCoordinator({ ...sharedDeps, leadership, readiness, broadcastReport });
     this.leaderHealth = new LeaderHealthMonitor({ ...sharedDeps, leadership, expiry });
     const isBusy = (): boolean => exportQueue.isOverloaded || log.stagedBytes > limits.scrubYieldBytes;
     const isUnpurged = (block: LogIndex): boolean => unpurgedBlocks.has(block);

@@ -390,6 +390,7 @@ export class RaftNode {
       applied: replicaStatus?.applied ?? asIndex(0),
       ready: notReadyReason === null,
       ...(notReadyReason !== null && { waiting: truncateLongString(notReadyReason) }),
+      ...(this.group?.readiness.stallMonitor.kind != null && { isStalled: true }),
       ...(brokenLinks.length > 0 && { brokenLinks }),
       ...(replicaStatus?.leader != null && { leader: toNodeId(replicaStatus.leader) }),
       recovering: (replicaStatus?.lostTail ?? null) !== null,

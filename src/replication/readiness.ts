@@ -58,13 +58,10 @@ export class Readiness {
     const stallReason = this.stallMonitor.reason;
     if (stallReason !== null) return stallReason;
     // A learner is still catching up, and a removed node receives no new entries.
-    if (!isVoter(configuration, self)) {
-      // A newly added node learns of its membership from the log, so it must catch up first.
-      const isBehind = status.applied === 0 || (status.leader !== null && !isCaughtUp);
-      return hasMember(configuration, self) || isBehind
+    if (!isVoter(configuration, self))
+      return this.isJoining
         ? 'this node is catching up with the log and will then be promoted to voter'
         : 'this node is not a member of the cluster: add it with `quorate cluster add`, or stop it and delete its data directory';
-    }
     if (isShuttingDown()) return 'this node is stopping';
     const catchingUpReason = 'this node is catching up with the log';
     const rebuildingConsumer = consumers.find((consumer) => consumer.isRebuilding);
@@ -82,6 +79,19 @@ export class Readiness {
     return localWrites.isUndrained && localWrites.mode === 'cp'
       ? `this node is replicating spans that it accepted in ap mode (${localWrites.unreplicated.spans} remaining)`
       : null;
+  }
+
+  /** Whether this node is a learner, or may be one. A newly added node learns of its membership from the log. */
+  get isJoining(): boolean {
+    const { self, replica, peers } = this.#options;
+    const { applied, leader, configuration } = replica.status;
+    if (isVoter(configuration.configuration, self)) return false;
+    if (hasMember(configuration.configuration, self) || applied === 0) return true;
+    if (leader !== null) return !replica.isCaughtUp;
+    // After a state transfer, the leader's first append has yet to arrive.
+    return [...peers.currentReports].some(
+      ([node, report]) => report.leader === node && report.unlistedAt === undefined,
+    );
   }
 
   /**

@@ -84,7 +84,10 @@ describe.each<[string, () => object]>([
     await report([n1, n2], getStatus());
     await Promise.all([n1.stop(), n2.stop()]);
     await probe();
-    await expect(cell.request(createRequest('export'))).rejects.toMatchObject({ code: 'unavailable' });
+    await expect(cell.request(createRequest('export'))).rejects.toMatchObject({
+      code: 'unavailable',
+      message: expect.stringContaining(`only outdated members respond to the gateway: ${n3.url} (`),
+    });
     expect([n3.requestCount, cell.canAcceptSpans]).toEqual([0, false]);
   });
 });

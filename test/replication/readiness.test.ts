@@ -123,6 +123,21 @@ describe('the connections to a peer', () => {
     ]);
     expect(leader.logLines).toEqual([expect.stringContaining(`bulk connection to ${node.id} failed`)]);
   });
+
+  test('do not count as repaired until a large packet gets through, even without exports', async () => {
+    const { cluster, leader, followers } = await TcpCluster.start();
+    const [node] = followers;
+    cluster.link(node, leader).stuckAboveBytes = mtuBytes;
+    void cluster.export(node, 2 * mtuBytes);
+    await cluster.runFor(limits.stallMs + 2_000);
+    for (let second = 0; second < 40; second += 1) {
+      expect(getStatus(node).waiting, `after ${second} s`).toMatch(/cannot send log entries/);
+      await cluster.runFor(1_000);
+    }
+    cluster.pipes.heal();
+    await cluster.runUntil(() => node.runningStore.ready);
+    expect(getStatus(node).brokenLinks).toEqual([]);
+  });
 });
 
 describe('a node without a leader', () => {
@@ -142,6 +157,14 @@ describe('a node without a leader', () => {
     cluster.pipes.heal();
     await cluster.runFor(5_000);
     expect(getStatus(third).brokenLinks).toEqual([]);
+  });
+
+  test('names the initial members that it cannot reach', async () => {
+    const cluster = new TcpCluster();
+    const [first, second] = cluster.nodes;
+    await cluster.start(first, second);
+    await cluster.runFor(1_000);
+    expect(getStatus(first).waiting).toMatch(/: start n3, or check the network: n1 cannot reach n3 \(nobody listens/);
   });
 
   test('reports that it was removed while it was away', async () => {

@@ -17,7 +17,7 @@ export class TcpCluster extends StoreCluster {
   readonly pipes: SimPipeNetwork;
   #nextTrace = 1_000;
 
-  private constructor(options: TcpClusterOptions) {
+  constructor(options: TcpClusterOptions = {}) {
     super({
       ...options,
       logVerifyBytes: 1e6,

@@ -11,6 +11,9 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import type { ApiOptions } from '../api-options.ts';
 import { publicRoute } from '../auth/authorizer.ts';
 
+/** Marks a node without a leader. In `ap` mode it is still ready, but it may have missed a mode switch or its removal. */
+const leaderlessHeader = 'quorate-leaderless';
+
 export interface Readiness {
   readonly ready: boolean;
   /** Why the server is not ready, or null if it is. */
@@ -19,7 +22,9 @@ export interface Readiness {
 
 export async function healthRoutes(server: FastifyInstance, options: ApiOptions): Promise<void> {
   server.addHook<{ Querystring: { cellSummary?: unknown } }>('preHandler', async ({ query, routeOptions }, reply) => {
-    if (routeOptions.url !== '/readyz' || query.cellSummary === undefined) return undefined;
+    if (routeOptions.url !== '/readyz') return undefined;
+    if (options.cluster.replicaStatus?.leader === null) reply.header(leaderlessHeader, 'true');
+    if (query.cellSummary === undefined) return undefined;
     if (query.cellSummary === 'linearizable') await options.cluster.linearize();
     return reply.header('cache-control', 'no-store').send({ isEmpty: options.cluster.isEmpty });
   });

@@ -11,8 +11,11 @@ import { getNodeUrls, getTlsOptions } from './credentials.ts';
 const staggerMs = 500;
 const probeTimeoutMs = 5_000;
 
+/** A `leaderless` node is ready in `ap` mode, but may be cut off from a cluster that has since removed it. */
+const statesByPreference = ['ready', 'leaderless', 'not-ready'] as const;
+
 type ProbeResult = { readonly url: string } & (
-  | { readonly state: 'ready' | 'not-ready' }
+  | { readonly state: (typeof statesByPreference)[number] }
   | { readonly state: 'unreachable'; readonly reason: string }
 );
 
@@ -24,7 +27,7 @@ export async function selectNode(urls: readonly string[]): Promise<string> {
   const [firstUrl = ''] = urls;
   if (urls.length === 1) return firstUrl;
   const results = await probeUntilReady(urls);
-  const selected = results.find(({ state }) => state === 'ready') ?? results.find(({ state }) => state === 'not-ready');
+  const selected = statesByPreference.flatMap((preferred) => results.filter(({ state }) => state === preferred))[0];
   if (selected !== undefined) return selected.url;
   const failures = results.flatMap((result) => ('reason' in result ? [`${result.url} (${result.reason})`] : []));
   printWarning(`no node in --url responded: ${failures.join(', ')}`);
@@ -68,7 +71,7 @@ async function probeNode(url: string, signal: AbortSignal): Promise<ProbeResult>
       const { statusCode, headers } = response;
       // A proxy reports an unreachable node with an error page of its own.
       const isFromNode = headers['content-type']?.startsWith('application/json') === true;
-      if (statusCode === 200) resolve({ url, state: 'ready' });
+      if (statusCode === 200) resolve({ url, state: 'quorate-leaderless' in headers ? 'leaderless' : 'ready' });
       else
         resolve(isFromNode ? { url, state: 'not-ready' } : { url, state: 'unreachable', reason: `HTTP ${statusCode}` });
     }).on('error', (error: NodeJS.ErrnoException) => {

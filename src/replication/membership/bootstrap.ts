@@ -7,6 +7,7 @@
  * - If any of them already belongs to a cluster, the empty node waits for the leader to add it. Otherwise two wiped
  *   nodes out of three could elect each other and erase the third node's data.
  */
+import { describeBrokenLink } from '../../common/broken-link.ts';
 import type { Logger } from '../../common/logger.ts';
 import { getManualPagePath } from '../../common/program-files.ts';
 import type { Clock } from '../../platform/clock.ts';
@@ -15,6 +16,7 @@ import { type FormatRange, minFormatLevelForApMode } from '../../raft/format-lev
 import { type Mode, type NodeId, toNodeId, type ReplicaId } from '../../raft/types.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 import type { BootstrapRecord, Hello, PeerMessage } from '../transport/transport.ts';
+import type { LinkMap } from './link-map.ts';
 
 export interface BootstrapperOptions {
   readonly self: ReplicaId;
@@ -30,6 +32,7 @@ export interface BootstrapperOptions {
   readonly random: Random;
   readonly logger: Logger;
   readonly link: PeerLink;
+  readonly linkMap: Pick<LinkMap, 'brokenLinks'>;
   /** Makes this node a member by syncing the bootstrap record and starting the replica. */
   readonly joinCluster: (record: BootstrapRecord) => Promise<void>;
 }
@@ -53,10 +56,13 @@ export class Bootstrapper {
 
   /** The reason why this node does not belong to a cluster yet, for status and readiness. */
   get notReadyReason(): string {
-    return (
-      this.#notReadyReason ??
-      `waiting for all initial members to bootstrap the cluster: start ${this.#members.join(', ')}`
-    );
+    if (this.#notReadyReason !== null) return this.#notReadyReason;
+    const { self, linkMap } = this.#options;
+    const absent = this.#members.filter((member) => member !== toNodeId(self) && !this.#connectedPeers.has(member));
+    const links = linkMap.brokenLinks.map(describeBrokenLink).join('; ');
+    const steps = [absent.length > 0 && `start ${absent.join(', ')}`, links !== '' && `check the network: ${links}`];
+    const advice = steps.filter((step) => step !== false).join(', or ');
+    return `waiting for all initial members to bootstrap the cluster${advice === '' ? '' : `: ${advice}`}`;
   }
 
   onPeerUp(hello: Hello): void {

@@ -39,6 +39,8 @@ export type QuorumRequirement =
 export interface QuorumShortfall {
   /** The voters that do not count. Empty if only links between the voters are broken. */
   readonly nodes: readonly NodeId[];
+  /** Those of `nodes` that the leader is not connected to, and which may therefore be lost. */
+  readonly downNodes: readonly NodeId[];
   /** A lowercase clause with the evidence. */
   readonly reason: string;
 }
@@ -82,13 +84,14 @@ export class QuorumGuard {
     const quorumSize = getQuorumSize(requirement.voters.length);
     const targetProblem = requirement.kind === 'transfer' ? problems.get(requirement.target) : undefined;
     const nodes = [...problems.keys()].map(toNodeId);
-    if (targetProblem !== undefined) return { nodes, reason: targetProblem };
-    if (available.length < quorumSize) return { nodes, reason: [...problems.values()].join('; ') };
+    const downNodes = voters.filter((voter) => this.#findConnectionProblem(voter) !== null).map(toNodeId);
+    if (targetProblem !== undefined) return { nodes, downNodes, reason: targetProblem };
+    if (available.length < quorumSize) return { nodes, downNodes, reason: [...problems.values()].join('; ') };
     // One of the available voters must be able to lead, which takes working links to a majority.
     const candidates = requirement.kind === 'transfer' ? [requirement.target] : available;
     const brokenLinks = candidates.map((candidate) => this.#listBrokenLinks(candidate, available));
     if (brokenLinks.some((links) => available.length - links.length >= quorumSize)) return null;
-    return { nodes, reason: [...problems.values(), ...(brokenLinks[0] ?? [])].join('; ') };
+    return { nodes, downNodes, reason: [...problems.values(), ...(brokenLinks[0] ?? [])].join('; ') };
   }
 
   #listBrokenLinks(candidate: ReplicaId, voters: readonly ReplicaId[]): string[] {
@@ -100,14 +103,16 @@ export class QuorumGuard {
 
   /** Returns why a voter does not count toward the quorum, or null if it does. */
   #findProblem(voter: ReplicaId, requirement: QuorumRequirement, storedIndex: LogIndex): string | null {
-    const { self, replica, getPermitHolders } = this.#options;
+    const { peers, replica, getPermitHolders } = this.#options;
     if (requirement.kind === 'membership' && voter === requirement.joining) return null;
     const node = toNodeId(voter);
-    const connectionProblem = voter === self ? null : this.#findConnectionProblem(voter);
+    const connectionProblem = this.#findConnectionProblem(voter);
     if (connectionProblem !== null) return connectionProblem;
     // A leader that holds a permit transfers leadership, and still votes in that election.
     const isHandingOver = requirement.kind === 'transfer' && voter !== requirement.target;
     if (!isHandingOver && getPermitHolders().includes(voter)) return `${node} is stopping or starting`;
+    const report = peers.get(node)?.report;
+    if (!isHandingOver && report?.isStalled === true) return `${node} is stalled (${report.waiting})`;
     if (requirement.kind !== 'transfer' && this.#isFull(voter) && this.#hasQuorumWithSpace)
       return `${node} is out of disk space`;
     if (requirement.kind === 'stop' && !this.#isReady(voter)) return `${node} is not ready`;
@@ -117,6 +122,7 @@ export class QuorumGuard {
 
   #findConnectionProblem(voter: ReplicaId): string | null {
     const { self, peers, linkMap } = this.#options;
+    if (voter === self) return null;
     const node = toNodeId(voter);
     const peer = peers.get(node);
     if (peer?.connected === true) return peer.hello.replica === voter ? null : `${node} has lost its data directory`;
@@ -136,16 +142,16 @@ export class QuorumGuard {
 
   /** If full disks already block all writes, a command cannot make that worse, and may be the way to repair it. */
   get #hasQuorumWithSpace(): boolean {
-    const { self, replica } = this.#options;
+    const { replica } = this.#options;
     const { voters } = replica.status.configuration.configuration;
-    const isConnected = (voter: ReplicaId): boolean => voter === self || this.#findConnectionProblem(voter) === null;
+    const isConnected = (voter: ReplicaId): boolean => this.#findConnectionProblem(voter) === null;
     return voters.filter((voter) => isConnected(voter) && !this.#isFull(voter)).length >= getQuorumSize(voters.length);
   }
 }
 
 /** Returns the safe next step after a refusal, as a sentence without a final period. */
-export function suggestNextStep({ nodes }: QuorumShortfall): string {
-  const [first] = nodes;
-  if (first === undefined) return 'Repair the network first';
-  return `Bring ${nodes.join(' and ')} back first. If ${first} is permanently lost, run \`quorate cluster replace ${first} NEW_ID\` or \`quorate cluster remove ${first}\``;
+export function suggestNextStep({ nodes, downNodes: [lost] }: QuorumShortfall): string {
+  if (nodes.length === 0) return 'Repair the network first';
+  if (lost === undefined) return `Retry when \`quorate cluster status\` shows ${nodes.join(' and ')} as healthy`;
+  return `Bring ${nodes.join(' and ')} back first. If ${lost} is permanently lost, run \`quorate cluster replace ${lost} NEW_ID\` or \`quorate cluster remove ${lost}\``;
 }

@@ -10,7 +10,7 @@
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { getVoterSets, isVoter } from '../../raft/configuration.ts';
+import { getVoterSets, isVoter, promoteLearners } from '../../raft/configuration.ts';
 import { getQuorumSize } from '../../raft/quorum.ts';
 import { asTerm, type BootId, type NodeId, toNodeId, type ReplicaId } from '../../raft/types.ts';
 import type { Replica, ReplicaStatus } from '../replica/replica.ts';
@@ -37,6 +37,7 @@ export interface StopCoordinatorOptions {
   readonly requestRouter: LeaderRequestRouter;
   readonly quorumGuard: Pick<QuorumGuard, 'verify'>;
   readonly linkMap: LinkMap;
+  readonly readiness: { readonly isJoining: boolean };
   /** Sends this node's status report to all peers immediately. */
   readonly broadcastReport: () => void;
 }
@@ -100,10 +101,11 @@ export class StopCoordinator {
 
   /** Requests a permit. If this node is the leader and gets one, it transfers leadership before resolving. */
   async #requestPermit(): Promise<StopResponse> {
-    const { self, bootId, replica, leadership, requestRouter, broadcastReport } = this.#options;
-    // A node that is not a voter needs no permit. If it was removed, no leader would respond to it anyway.
-    if (!isVoter(replica.configuration.configuration, self)) return notAVoterResponse;
+    const { self, bootId, replica, leadership, readiness, requestRouter, broadcastReport } = this.#options;
     const { status } = replica;
+    // A learner needs a permit, because the leader may promote it before it stops. A removed node gets no response.
+    const mayBePromoted = readiness.isJoining && status.leader !== null;
+    if (!isVoter(status.configuration.configuration, self) && !mayBePromoted) return notAVoterResponse;
     if (status.leader === null) return deny(explainNoLeader({ ...this.#options, node: toNodeId(self), status }));
     const response = await requestRouter.send({
       executeLocally: () => this.#decideStop({ replica: self, boot: bootId }),
@@ -138,7 +140,10 @@ export class StopCoordinator {
     const { status } = replica;
     const earlyDenial = this.#findConflict(requester, status);
     if (earlyDenial !== null) return earlyDenial;
-    const voterSets = getVoterSets(status.configuration.configuration).filter((voters) => voters.includes(requester));
+    const { configuration } = status.configuration;
+    const learners = configuration.learners.filter((learner) => learner.replica === requester);
+    const promoted = learners.length === 0 ? configuration : promoteLearners(configuration, learners);
+    const voterSets = getVoterSets(promoted).filter((voters) => voters.includes(requester));
     // With one or two voters, each is needed for a quorum. Waiting would not change that, so grant the permit.
     const tolerantSets = voterSets.filter((voters) => voters.length > getQuorumSize(voters.length));
     const shortfall = await quorumGuard.verify(

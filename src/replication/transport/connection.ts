@@ -8,7 +8,7 @@ import type { Pipe } from '../../platform/pipe.ts';
 import type { OutgoingStream } from './delivery.ts';
 import { FrameError } from './frame-header.ts';
 import { FrameReader, type Frame } from './frame.ts';
-import { decodeSignal, encodeSignal, maxHandshakeBytes, type Signal } from './handshake.ts';
+import { decodeSignal, encodeLargePing, encodeSignal, maxHandshakeBytes, type Signal } from './handshake.ts';
 import type { Channel, PeerRejection } from './transport.ts';
 
 export interface ConnectionEvents {
@@ -53,6 +53,7 @@ export class Connection implements OutgoingStream {
   /** Null unless this is an admitted listener. */
   #receiptDelayMs: number | null = null;
   #cancelReceipt: (() => void) | null = null;
+  #largePing: { readonly endOffset: number; readonly onDelivered: () => void } | null = null;
   #cancelTimer: () => void;
 
   constructor(pipe: Pipe, clock: Clock, events: ConnectionEvents) {
@@ -110,6 +111,12 @@ export class Connection implements OutgoingStream {
     this.send(encodeSignal(signal));
   }
 
+  /** Tests whether the link carries large packets. Calls `onDelivered` only if it does. */
+  sendLargePing(onDelivered: () => void): void {
+    this.send(encodeLargePing());
+    this.#largePing = { endOffset: this.#sentBytes, onDelivered };
+  }
+
   /** Sends a rejection and lets the peer close the connection, because closing it here could discard the rejection. */
   reject({ code, sentence: message }: PeerRejection): void {
     this.sendSignal({ signal: 'refuse', code, sentence: message });
@@ -155,7 +162,15 @@ export class Connection implements OutgoingStream {
       this.#events.onMessage(frame);
     } else if (signal.signal === 'ping') this.#sendPong();
     else if (signal.signal !== 'pong') this.#events.onSignal(signal);
-    else if (signal.received !== undefined) this.#confirmedBytes = Math.min(signal.received, this.#sentBytes);
+    else this.#handlePong(signal.received);
+  }
+
+  #handlePong(receivedBytes: number | undefined): void {
+    if (receivedBytes !== undefined) this.#confirmedBytes = Math.min(receivedBytes, this.#sentBytes);
+    const ping = this.#largePing;
+    if (ping === null || (receivedBytes ?? Infinity) < ping.endOffset) return;
+    this.#largePing = null;
+    ping.onDelivered();
   }
 
   #scheduleIdleCheck(idleTimeoutMs: number, shouldSendPings: boolean): void {

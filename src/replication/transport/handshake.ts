@@ -21,6 +21,7 @@ const signalSchema = variants('signal', {
   hello: { to: nullable(nodeId), channel: oneOf(['control', 'bulk']), hello: readValidHello },
   welcome: { hello: readValidHello },
   refuse: { code: readRejectionCode, sentence: longString },
+  /** May have a `padding` field, which every release ignores. */
   ping: {},
   /** `received` counts all bytes that the sender has read on this connection. Releases up to 1.1 omit it. */
   pong: { received: optional(wholeNumber) },
@@ -47,6 +48,10 @@ const incompatibleVersion = '0.2.0-dev';
 export function encodeSignal(signal: Signal): Uint8Array[] {
   return encodeFrame(packFields(signal));
 }
+
+/** Returns a ping that is larger than any packet, including a jumbo frame. Only an admitted peer may send it. */
+export const encodeLargePing = (): Uint8Array[] =>
+  encodeFrame(packFields({ signal: 'ping', padding: ' '.repeat(12 * 1024) }));
 
 /** Returns the signal in a frame, or null if the frame holds a message. Throws `FrameError`. */
 export function decodeSignal(frame: Frame): Signal | null {

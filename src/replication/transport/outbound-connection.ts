@@ -138,6 +138,11 @@ export class OutboundConnection {
     return true;
   }
 
+  /** See `Connection.sendLargePing`. */
+  sendLargePing(onDelivered: () => void): void {
+    this.#connection?.sendLargePing(onDelivered);
+  }
+
   /** Tracks all that has been sent so far. */
   trackDelivery(): Delivery {
     return this.#connection === null || this.#peerHello === null

@@ -259,10 +259,15 @@ export class TcpTransport implements Transport {
       if (this.#outboundConnections.get(peer)?.control.peerHello != null && reason !== closedByPeerReason)
         this.#log(subject, `${subject} failed, although the control connection works (${reason}); will retry`);
     };
+    const recordRecovery = (): void => {
+      this.#linkErrors.bulk.delete(peer);
+      if (this.#lastLoggedBySubject.has(subject)) this.#log(subject, `${subject} restored`);
+    };
     return {
       onUp: () => {
-        this.#linkErrors.bulk.delete(peer);
-        if (this.#lastLoggedBySubject.has(subject)) this.#log(subject, `${subject} restored`);
+        // The handshake also succeeds on a link that loses only large packets.
+        if (this.#linkErrors.bulk.has(peer)) this.#outboundConnections.get(peer)?.bulk.sendLargePing(recordRecovery);
+        else recordRecovery();
       },
       onDown: recordFailure,
       onFailed: recordFailure,

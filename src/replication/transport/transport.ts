@@ -433,6 +433,8 @@ export const peerMessage = variants('kind', {
     stateTransfer: optional(transferProgress),
     /** Why the node is not ready. */
     waiting: optional(longString),
+    /** Present while pending work makes no progress (rule G7). */
+    isStalled: optional(boolean),
     /** Absent if there are none, or if the sender's release does not report them. */
     brokenLinks: optional(list(brokenLink)),
     /** The leader that the node follows, which may be itself. */

@@ -46,6 +46,8 @@ const forward: RequestListener = (request, response) => {
 
 const respondNotReady: RequestListener = (_request, response) =>
   response.writeHead(503, { 'content-type': 'application/json' }).end('{"ready":false,"waiting":"no leader"}');
+const respondLeaderless: RequestListener = (_request, response) =>
+  response.writeHead(200, { 'quorate-leaderless': 'true' }).end('{"ready":true,"waiting":null}');
 const respondBadGateway: RequestListener = (_request, response) =>
   response.writeHead(502, { 'content-type': 'text/html' }).end('<h1>502 Bad Gateway</h1>');
 const dropConnection: RequestListener = (request) => request.socket.destroy();
@@ -101,6 +103,7 @@ test.each<[string, RequestListener | null]>([
   ['never responds', () => undefined],
   ['drops connections', dropConnection],
   ['is not ready', respondNotReady],
+  ['is ready without a leader', respondLeaderless],
   ['is down behind a proxy', respondBadGateway],
 ])('a command skips a node that %s', async (_, listener) => {
   const url = listener === null ? stoppedUrl : await startServer(listener);
@@ -115,6 +118,11 @@ test.each([
 ])('`%s` skips a stopped node', async (command, expected) => {
   const { stdout } = await runCli([...command.split(' '), '--url', `${stoppedUrl},${node.url}`]);
   expect(stdout).toContain(expected);
+});
+
+test('a node that is ready without a leader is preferred to one that is not ready', async () => {
+  const urls = [await startServer(respondNotReady), await startServer(respondLeaderless)];
+  expect(await runCli(['ready', '--url', urls.join()])).toMatchObject({ code: 0 });
 });
 
 test('without a ready node, a command uses one that responds', async () => {

@@ -5,6 +5,7 @@ import { limits } from '../../../src/common/limits.ts';
 import type { MemberChange } from '../../../src/replication/transport/transport.ts';
 import type { ClusterNode } from '../../service/store-cluster.ts';
 import { TcpCluster, type TcpClusterFixture } from '../../service/tcp-cluster.ts';
+import { Wire } from '../../sim/platform/pipe.ts';
 
 /** Resolves with `ok`, or with the refusal. */
 type Command = (fixture: TcpClusterFixture, through: ClusterNode) => Promise<string>;
@@ -141,6 +142,47 @@ test('leadership is not transferred to a node that reaches only the leader, or t
   expect(await transfer(stopping)).toMatch(new RegExp(`^conflict: .*${stopping.id} is stopping`));
   expect(await transfer(null)).toBe('ok');
   expect(cluster.leader).toBe(newcomer);
+});
+
+test('a refusal does not suggest removing a node that is connected', async () => {
+  const fixture = await TcpCluster.start();
+  const [healthy, stopping] = fixture.followers;
+  await requestStop(fixture, stopping);
+  const refusal = await changeMembers(fixture, fixture.leader, { kind: 'remove', node: healthy.id });
+  expect(refusal).toMatch(new RegExp(`${stopping.id} is stopping or starting. Retry when`));
+});
+
+test('leadership is not transferred to a stalled node', async () => {
+  const fixture = await TcpCluster.start();
+  const { cluster, leader, followers } = fixture;
+  const [frozen] = followers;
+  frozen.disk.stall(Infinity);
+  void cluster.export(leader, 100);
+  await cluster.runFor(limits.stallMs + 2_000);
+  expect(await settle(fixture, leader.runningStore.cluster.transferLeadership(frozen.id))).toMatch(
+    /^conflict: .* is stalled .*check its disk/,
+  );
+});
+
+test.each([
+  { isReplacement: false, expected: /^conflict: .*must be ready first/ },
+  { isReplacement: true, expected: /^ok$/ },
+])('a learner may stop only if that is safe after its promotion: %o', async ({ isReplacement, expected }) => {
+  const fixture = await TcpCluster.start();
+  const { cluster, leader, followers } = fixture;
+  const [dead] = followers;
+  for (let n = 0; n < 10; n += 1) await cluster.scheduler.complete(cluster.export(leader, 100_000));
+  await cluster.scheduler.complete(dead.stop());
+  const learner = cluster.createJoiningNode('n4');
+  cluster.throttle(learner, 'downlink', new Wire(250));
+  await cluster.start(learner);
+  const addition = { kind: 'add', node: learner.id, replaces: isReplacement ? dead.id : null } as const;
+  expect(await changeMembers(fixture, leader, addition)).toBe('ok');
+  await cluster.runFor(1_000);
+  expect(await requestStop(fixture, learner)).toMatch(expected);
+  const notReadyReasons = new Set<string | null>();
+  await cluster.runUntil(() => notReadyReasons.add(learner.runningStore.cluster.status.waiting).has(null));
+  expect([...notReadyReasons].join()).not.toContain('not a member');
 });
 
 test('the leader waits a moment for a new node to connect', async () => {
