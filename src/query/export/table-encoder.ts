@@ -44,6 +44,8 @@ const noteTexts = {
   signed: 'has numbers that are written as text, because they may be phone numbers, so its sum omits them',
   inexact:
     'has numbers that are written as text, because a spreadsheet would change their digits, so its sum omits them',
+  trailingZeros:
+    'has values such as 1.10 that are written as numbers, without their trailing zeros: export CSV if they are versions or IDs',
   long: `has text that is cut off, because a cell holds only ${maxSheetCharacters.toLocaleString('en-US')} characters: export CSV`,
   repeatedHour:
     'has times in an hour that the end of daylight saving time repeats: use the time zone UTC to tell them apart',
@@ -117,8 +119,11 @@ export class TableEncoder {
     // A spreadsheet stores any double, but shows only the first digits of an integer.
     if (typeof value === 'number' && !Number.isSafeInteger(value)) return value;
     const digitCount = text.replace(/^[+\-0.]+|(?<=\.\d*)0+$/g, '').replace('.', '').length;
-    if (plainNumberPattern.test(text) && digitCount <= maxSheetDigits && text.length <= 2 * maxSheetDigits)
+    if (plainNumberPattern.test(text) && digitCount <= maxSheetDigits && text.length <= 2 * maxSheetDigits) {
+      // The amount 1.10 must be a number to be summed, and cannot be distinguished from the version 1.10.
+      if (/\.\d*0$/.test(text)) this.#addNote(column, 'trailingZeros');
       return Number(text);
+    }
     this.#addNote(column, 'inexact');
     return this.#toText(text, column);
   }

@@ -137,7 +137,8 @@ describe.each(['node', 'gateway'] as const)('on a %s', (target) => {
       timeZone: 'Europe/Berlin',
     });
     expect(file.table).toEqual([[new Date('2025-10-26T02:30Z'), '1234567890123456789', '01234', 19.9, '=1+1', false]]);
-    expect(file.warnings.map((text) => /column (\w+)/.exec(text)?.[1])).toEqual(['start', 'order', 'zip']);
+    expect(file.warnings.map((text) => /column (\w+)/.exec(text)?.[1])).toEqual(['start', 'order', 'zip', 'price']);
+    expect(file.warnings.at(-1)).toContain('trailing zeros');
   });
 
   test('a sheet with too many rows is refused, before it starts if their number is known', async () => {
