@@ -84,9 +84,10 @@ export async function findOrphans(view: ReadView, query: OrphanQuery): Promise<O
     kind: 'and',
     operands: [toOriginCondition(condition), matchAmounts(query.attributes)],
   };
-  const traceIds = await findCandidateTraces(view, records, query);
-  if (traceIds === null) return uncheckedOrphans;
-  if (traceIds.size === 0) return noOrphans;
+  const candidates = await findCandidateTraces(view, records, query);
+  if (candidates === null) return uncheckedOrphans;
+  const { traceIds, isComplete } = candidates;
+  if (traceIds.size === 0) return { ...noOrphans, isComplete };
 
   const keys = new Set<string>();
   const scan = new SpanScan(view, records, time, { contents: 'records', traces: { mode: 'only', traceIds } });
@@ -99,7 +100,7 @@ export async function findOrphans(view: ReadView, query: OrphanQuery): Promise<O
   const likely = { condition: withoutRecordTests(condition), time, traces: { mode: 'only', traceIds } } as const;
   if ((await scanSpans({ ...likely, contents: 'spans' }, view, removeKey)).searchedToNs !== null)
     return uncheckedOrphans;
-  if (keys.size === 0) return noOrphans;
+  if (keys.size === 0) return { ...noOrphans, isComplete };
 
   const among = await executor.run(toTraceIdSet(Buffer.from([...listKeyTraces(keys)].join(''), 'latin1')));
   const request = { condition: everySpan, time: allTime, among, deadlineMs };
@@ -111,8 +112,14 @@ export async function findOrphans(view: ReadView, query: OrphanQuery): Promise<O
   return {
     traceCount: orphanTraces.size,
     traceId: first && Buffer.from(first, 'latin1').toString('hex'),
-    isComplete: true,
+    isComplete,
   };
+}
+
+interface CandidateTraces {
+  readonly traceIds: TraceIdSet;
+  /** False if some traces with amounts in their records were skipped. */
+  readonly isComplete: boolean;
 }
 
 /** Reads only columns. Resolves with null if that takes too much time or memory. */
@@ -120,14 +127,14 @@ async function findCandidateTraces(
   view: ReadView,
   records: SpanCondition,
   { time, attributes }: OrphanQuery,
-): Promise<TraceIdSet | null> {
+): Promise<CandidateTraces | null> {
   const { executor, deadlineMs } = view;
   const sink = new TraceValueSink(toSingleStepGrid(time), []);
   const scan = new SpanScan(view, records, time, { contents: 'records' });
   const shouldStop = (): boolean => sink.memoryBytes > maxBytes;
   if (!(await scanRecordColumns(view, scan, sink, { spanTime: time, deadlineMs, shouldStop }))) return null;
   const { traceIds } = await executor.run(sink.collect());
-  if (traceIds.size <= limits.orphanCheckTracesMax) return traceIds;
+  if (traceIds.size <= limits.orphanCheckTracesMax) return { traceIds, isComplete: true };
   // Many applications log the amount of each span. Matching all those records would cost more than the report.
   const hasOwnAmount = new Uint8Array(traceIds.size);
   const request = {
@@ -142,5 +149,5 @@ async function findCandidateTraces(
   const ids: Uint8Array[] = [];
   for (let row = hasOwnAmount.indexOf(0); row >= 0; row = hasOwnAmount.indexOf(0, row + 1))
     ids.push(traceIds.getId(row));
-  return executor.run(toTraceIdSet(Buffer.concat(ids)));
+  return { traceIds: await executor.run(toTraceIdSet(Buffer.concat(ids))), isComplete: ids.length === traceIds.size };
 }

@@ -175,9 +175,28 @@ test('a record without a span is reported also if too many traces have records t
   const request = { measure: 'sum(tip)', from: startMs, to: day.from };
   expect(await fetchAggregate(url, request)).toMatchObject({
     total: { values: [2] },
-    warnings: [expect.stringContaining('in 1 trace,')],
+    warnings: [expect.stringContaining('in at least 1 trace,')],
   });
   expect((await fetchAggregate(url, { ...request, q: 'service:other' })).warnings).toEqual([]);
+});
+
+test('a report warns if it has skipped the records of traces whose spans have the amount too', async () => {
+  const { url } = client.node;
+  const startMs = day.from - 2 * dayMs;
+  const traces = ['first fee', 'second fee'];
+  await sendSpans(
+    url,
+    traces.map((id) => createSpan(id, 'fees', startMs, { fee: one })),
+  );
+  const record = { service: 'fees', timeNs: toNs(startMs), eventName: 'fee', values: { fee: 1 }, span: 'lost' };
+  await sendLogs(
+    url,
+    traces.map((trace) => ({ ...record, trace })),
+  );
+  const request = { measure: 'sum(fee)', from: startMs, to: startMs + hourMs };
+  expect((await fetchAggregate(url, request)).warnings).toEqual([expect.stringContaining('in 2 traces,')]);
+  overrideLimit('orphanCheckTracesMax', 1);
+  expect((await fetchAggregate(url, request)).warnings).toEqual([expect.stringContaining('not all records')]);
 });
 
 test('an export reports progress while it has no rows, although none of its queries does', async () => {
