@@ -4,6 +4,7 @@ import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import type { AggregateResponse } from '../../src/common/aggregate-response.ts';
 import { minuteMs } from '../../src/common/units.ts';
+import { readSheet } from '../api/report/report-client.ts';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { type SampleCall, type SampleSpans, createSampleShop } from '../../src/cli/dev/sample/sample-traces.ts';
@@ -83,6 +84,9 @@ test('builds a query from suggestions, compares it, restores it from the URL and
   await page.getByRole('row', { name: /^oak 9,000 new/ }).waitFor();
   const [download] = await Promise.all([page.waitForEvent('download'), page.getByText('Download CSV').click()]);
   expect(await readFile(await download.path(), 'utf8')).toMatch(/elm,.*12000/);
+  const [sheet] = await Promise.all([page.waitForEvent('download'), page.getByText('Download for Excel').click()]);
+  expect(sheet.suggestedFilename()).toMatch(/\.xlsx$/);
+  expect(await readSheet(await readFile(await sheet.path()))).toContainEqual(expect.arrayContaining(['elm', 12_000]));
   await page.getByRole('combobox', { name: 'Measure' }).click();
   expect(await findAccessibilityViolations(page)).toEqual([]);
   await page.close();

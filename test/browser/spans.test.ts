@@ -3,6 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { readSheet } from '../api/report/report-client.ts';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 
@@ -109,6 +110,23 @@ test('lists individual spans with custom columns, a CSV download and a shareable
   expect(lines).toHaveLength(31);
   // An export is in order of time, whatever the order of the list.
   expect(lines.at(-1)).toMatch(new RegExp(`,shop,Pay,39,false,${'b'.repeat(16)},0{30}30,card29$`));
+  await page.getByText('Download', { exact: true }).click();
+  const [sheet] = await Promise.all([
+    page.waitForEvent('download'),
+    page.getByRole('button', { name: 'for Excel' }).click(),
+  ]);
+  const table = await readSheet(await readFile(await sheet.path()));
+  expect(table).toHaveLength(31);
+  expect(table.at(-1)).toEqual([
+    expect.any(Date),
+    'shop',
+    'Pay',
+    39,
+    false,
+    'b'.repeat(16),
+    '30'.padStart(32, '0'),
+    'card29',
+  ]);
   await rows.first().click();
   await page.getByRole('complementary', { name: 'Span details' }).getByText('card29').waitFor();
   await page.goBack();
