@@ -14,6 +14,7 @@ import {
   notSearchedReasons,
   selectGaps,
   toFaultGaps,
+  undecidedGap,
 } from './gaps.ts';
 import {
   formatLegacyGapHeaders,
@@ -43,6 +44,7 @@ function parseItem(item: string): Gap {
   const kind = name as Exclude<Gap['kind'], 'unrecognized'>;
   switch (kind) {
     case 'expired':
+      if (parameters['undecided'] === 'true') return undecidedGap;
       return parameters['archived'] === 'true' ? archivedGap : { kind };
     case 'more-pages':
     case 'expiry-unknown':

@@ -16,10 +16,11 @@ export type Gap =
   /** The rest of the trace, or of the search result, is on later pages. */
   | { readonly kind: 'more-pages' }
   /**
-   * Retention has removed data from the places that the read covers. With `archived`, the archive has some of it. That
-   * is a parameter, and accompanies the plain gap, because released clients fail on a kind that they do not know.
+   * Retention has removed data from the places that the read covers. With `archived`, the archive has some of it. With
+   * `undecided`, a gateway has omitted stored traces whose match depends on that data. Those are parameters, and
+   * accompany the plain gap, because released clients fail on a kind that they do not know.
    */
-  | { readonly kind: 'expired'; readonly archived?: true }
+  | { readonly kind: 'expired'; readonly archived?: true; readonly undecided?: true }
   /** The node lacks its expiry markers, so the trace may be partly expired (rule P14). */
   | { readonly kind: 'expiry-unknown' }
   /** An operator has accepted that archived data is gone. */
@@ -58,9 +59,13 @@ export const archivedGap = { kind: 'expired', archived: true } as const satisfie
 
 export const isArchivedGap = (gap: Gap): boolean => gap.kind === 'expired' && gap.archived === true;
 
+export const undecidedGap = { kind: 'expired', undecided: true } as const satisfies Gap;
+
+export const isUndecidedGap = (gap: Gap): boolean => gap.kind === 'expired' && gap.undecided === true;
+
 /** Whether a result has all that was asked for. A request without a start asks only for the spans that still exist. */
 export const isCompleteDespite = (gaps: readonly Gap[], { hasStart }: { readonly hasStart: boolean }): boolean =>
-  gaps.every((gap) => !hasStart && isPermanentGap(gap) && !isArchivedGap(gap));
+  gaps.every((gap) => !hasStart && isPermanentGap(gap) && !isArchivedGap(gap) && !isUndecidedGap(gap));
 
 export const toFaultGaps = (faults: Iterable<FileFault>): Gap[] =>
   Array.from(faults, (fault) => ({ kind: 'faulty-file', fault }));
@@ -114,6 +119,9 @@ const notSearchedMessages: Readonly<Record<NotSearchedReason, string>> = {
 export const splitRecordsMessage =
   'The result may omit log records that are in another cell than their spans: narrow the time range.';
 
+export const undecidedTracesMessage =
+  'The result omits stored traces whose missing spans may have expired in another cell: narrow the time range, or query each cell.';
+
 /** Returns the warnings for protocols that report gaps as text. */
 export function describeGaps(gaps: readonly Gap[], subject: 'trace' | 'time range' = 'trace'): string[] {
   const mayBeMissing = `Part of this ${subject} may be missing`;
@@ -124,6 +132,7 @@ export function describeGaps(gaps: readonly Gap[], subject: 'trace' | 'time rang
       case 'more-pages':
         return `This ${subject} is too large for this API, so only its first spans are shown. Open it in the Quorate UI to see all of it.`;
       case 'expired':
+        if (isUndecidedGap(gap)) return undecidedTracesMessage;
         if (gaps.some(isArchivedGap))
           return `Part of this ${subject} has expired from the log, and is in the archive: add --archive, or archive=true over HTTP.`;
         // Spans that have left the log may be intact in the unreachable archive.

@@ -5,7 +5,7 @@
  * Every reported trace matches, even after a timeout. A partly expired trace whose verdict depends on its lost spans is
  * omitted, and reported as a gap.
  */
-import { type Gap, mergeGaps } from '../../common/gaps.ts';
+import { type Gap, mergeGaps, undecidedGap } from '../../common/gaps.ts';
 import { mergeProgress } from '../aggregate/merge.ts';
 import { TraceMatcher } from '../filter/trace-matcher.ts';
 import { getPrimarySpanCondition, negateQuery } from '../language/query-rewrites.ts';
@@ -155,7 +155,7 @@ class TraceJoin {
       if (matcher.rank !== null) yield* this.#visitor.visitTrace(spans, ids[position] as Uint8Array, gaps);
       else if (gaps.length > 0) {
         yield* refutation.evaluate(spans, this.#view.onOmittedRecords);
-        if (refutation.rank === null) this.#gaps = mergeGaps(this.#gaps, gaps);
+        if (refutation.rank === null) this.#gaps = mergeGaps(this.#gaps, gaps, isUnmarked ? [undecidedGap] : []);
       }
     }
   }

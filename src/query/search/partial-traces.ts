@@ -2,7 +2,7 @@
  * Keeps a search from listing a trace that may match only because some of its spans have expired, such as one that seems
  * to lack a span. Joins apply the same rule (join/trace-join.ts).
  */
-import { type Gap, mergeGaps } from '../../common/gaps.ts';
+import { type Gap, mergeGaps, undecidedGap } from '../../common/gaps.ts';
 import { TraceMatcher } from '../filter/trace-matcher.ts';
 import type { JoinSource } from '../join/join-source.ts';
 import { toMonotoneCondition } from '../join/trace-join.ts';
@@ -47,7 +47,7 @@ export class PartialTraceFilter {
     if (knownGaps.length === 0 && (yield* this.#source.mayLackSpans?.(spans) ?? []) !== true) return false;
     yield* proof.evaluate(spans);
     if (proof.rank !== null) return false;
-    this.gaps = mergeGaps(this.gaps, knownGaps.length === 0 ? [{ kind: 'expired' }] : knownGaps);
+    this.gaps = mergeGaps(this.gaps, knownGaps.length === 0 ? [{ kind: 'expired' }, undecidedGap] : knownGaps);
     return true;
   }
 }

@@ -40,7 +40,7 @@ export const readGapDescriptions: ReadGapDescriptions = {
     meaning:
       '[Retention](retention.md) has deleted earlier spans of the trace or, for a search, list or statistic, part of the time range. With the archive, this includes spans that were never archived, and spans that expired under the `--archive-keep` rule of any service or tenant, unless the query selects only traces that are [still kept](archive.md#report-on-archived-traces).',
     remedy:
-      'A retry does not help. If the header also has `expired; archived=true`, the [archive](archive.md) has spans of the range: add `--archive` or `archive=true`.',
+      'A retry does not help. If the header also has `expired; archived=true`, the [archive](archive.md) has spans of the range: add `--archive` or `archive=true`. If it has `expired; undecided=true`, a gateway has omitted stored traces from a [negated query](joins.md#cells): start the time range later, or query each cell.',
   },
   'expiry-unknown': {
     action: 'retry',

@@ -1,7 +1,7 @@
 /** `quorate trace search`: prints the traces that match a query as they are found. */
 import { pluralize } from '../../../common/format.ts';
 import type { TraceOverview } from '../../../common/api-types.ts';
-import { hasGap, listFaults } from '../../../common/gaps.ts';
+import { hasGap, isUndecidedGap, listFaults } from '../../../common/gaps.ts';
 import { groupOrderNames } from '../../../common/group-orders.ts';
 import { connectionSettings } from '../../../config/client-flags.ts';
 import { parseCount, createBooleanSetting, createChoiceSetting } from '../../../config/flag-values.ts';
@@ -134,6 +134,7 @@ async function printJson(pager: TracePager, { limit }: SearchSettings, bar: Prog
     pager.hasMore ||
     pager.patternBytes !== null ||
     pager.hasSkippedArchive ||
+    pager.gaps.some(isUndecidedGap) ||
     hasGap(pager.gaps, 'lost', 'unreplicated')
   )
     process.stderr.write(`${describeCoverage(pager)}${pager.hasMore ? moreHint : ''}\n`);
@@ -215,6 +216,7 @@ function describeCoverage(pager: TracePager): string {
   if (skippedFiles.length > 0)
     return `The search skipped ${pluralize(skippedFiles.length, 'archive file')}.${patternNote}`;
   if (searchedBackToMs !== null) return `Searched back to ${formatShortTime(searchedBackToMs)}.${patternNote}`;
+  if (gaps.some(isUndecidedGap)) return `${formatGapWarning(gaps, 'time range')}${patternNote}`;
   if (hasSkippedArchive) return `Older traces are in the archive: add --archive to include them.${patternNote}`;
   if (gaps.length > 0) return `${formatGapWarning(gaps, 'time range')}${patternNote}`;
   return `${hasMore ? 'More results are available.' : 'Searched the whole time range.'}${patternNote}`;
