@@ -82,6 +82,8 @@ export interface MemberResponse {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
   readonly body: Readable;
+  /** Empty until the body has ended. */
+  readonly trailers?: Readonly<Record<string, string>>;
 }
 
 export interface SocketResponse extends Omit<MemberResponse, 'body'> {
@@ -219,7 +221,12 @@ export class Member {
       // This member is marked as down but has responded; it was picked because all members are down. Probe it now, or
       // requests would keep going to the members that are really down until its backoff ends.
       else if (this.#isDown && response.statusCode < 500) this.probe();
-      return { status: response.statusCode, headers: response.headers, body: response.body };
+      return {
+        status: response.statusCode,
+        headers: response.headers,
+        body: response.body,
+        trailers: response.trailers,
+      };
     } catch (error) {
       this.inFlightCount -= 1;
       release();

@@ -103,6 +103,8 @@ export async function proxyRoutes(server: FastifyInstance, options: ProxyOptions
       shouldPreferLeader: isClusterRoute(declaration),
     });
     trackStream(response.body);
+    // A plain export has its last warnings in a trailer. This listener precedes that of the pipe, which ends the response.
+    if (declaration?.isExport === true) response.body.once('end', () => reply.raw.addTrailers(response.trailers ?? {}));
     const { vary, ...otherHeaders } = response.headers;
     // Append, because the gateway may have set this header too.
     if (vary !== undefined) reply.raw.appendHeader('vary', vary);

@@ -170,8 +170,9 @@ class ExportResponse {
     this.#audit(result.isComplete ? 'complete' : 'incomplete');
     if (this.#isNdjson) return this.#sendLast(`${JSON.stringify(result)}\n`);
     const { raw } = this.#reply;
-    if (raw.headersSent) raw.addTrailers({ ...formatGapHeaders(gaps, []), ...formatWarningHeader(result.warnings) });
-    else this.#setHeaders();
+    // Fastify has fixed the headers of a stream even if it has not sent them, so only a trailer is sure to arrive.
+    raw.addTrailers({ ...formatGapHeaders(gaps, []), ...formatWarningHeader(result.warnings) });
+    if (!raw.headersSent) this.#setHeaders();
     if (result.isComplete) return this.#sendLast('');
     const reason = result.warnings.join(' ');
     const code = gaps.every(isPermanentGap) ? 'expired' : 'unavailable';

@@ -1,6 +1,7 @@
 /** What a report states about itself, and how its file reaches the client, on a node and through a gateway. */
 import { once } from 'node:events';
 import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { get, type IncomingMessage } from 'node:http';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { text as readText } from 'node:stream/consumers';
@@ -13,6 +14,7 @@ import { dayMs, hourMs } from '../../../src/common/units.ts';
 import { parseWarningHeader } from '../../../src/common/warning-header.ts';
 import { createStaleSnapshotError, LongQueryScheduler } from '../../../src/service/views/long-query.ts';
 import { runCli } from '../../cli/run-quorate.ts';
+import { TestGateway } from '../../gateway/test-gateway.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { sendLogs } from '../../support/json-logs.ts';
 import { sendSpans, toNs } from '../../support/json-spans.ts';
@@ -44,6 +46,12 @@ beforeAll(async () => {
 });
 afterEach(() => client.cells.pathTransforms.clear());
 afterAll(() => client.stop());
+
+async function fetchTrailerWarnings(url: string): Promise<string[]> {
+  const [response] = (await once(get(url), 'response')) as [IncomingMessage];
+  await once(response.resume(), 'end');
+  return parseWarningHeader(response.trailers);
+}
 
 describe.each(['node', 'gateway'] as const)('on a %s', (target) => {
   const getUrl = (): string => (target === 'node' ? client.node.url : client.cells.url);
@@ -141,6 +149,15 @@ describe.each(['node', 'gateway'] as const)('on a %s', (target) => {
     expect(file.warnings.at(-1)).toContain('trailing zeros');
   });
 
+  test.each([
+    ['spans', { column: 'cent' }],
+    ['groups', { by: 'cent' }],
+    ['spans', { column: 'cent', format: 'xlsx' }],
+  ])('a plain download of %s with %j has its last warnings in a trailer', async (route, parameters) => {
+    const url = buildUrl(getUrl(), `export/${route}`, { q: 'service:pay', ...day, ...parameters });
+    expect(await fetchTrailerWarnings(url)).toContainEqual(expect.stringContaining('check its spelling'));
+  });
+
   test('a sheet with too many rows is refused, before it starts if their number is known', async () => {
     overrideLimit('spreadsheetRowsMax', 61);
     const request = { q: 'service:pay', ...day, format: 'xlsx' };
@@ -224,6 +241,13 @@ test('a plain download states its scope and its warnings in headers', async () =
     'JST',
   ]);
   expect(parseWarningHeader(response.headers)).toEqual([expect.stringContaining('IANA name, and')]);
+});
+
+test('a gateway that forwards a plain download passes on its trailer', async () => {
+  const gateway = await TestGateway.start({ members: [client.node.url] });
+  onTestFinished(() => gateway.stop());
+  const url = buildUrl(gateway.url, 'export/spans', { q: 'service:pay', ...day, column: 'cent', format: 'xlsx' });
+  expect(await fetchTrailerWarnings(url)).toEqual([expect.stringContaining('check its spelling')]);
 });
 
 describe('over HTTP/1.0', () => {
