@@ -1,6 +1,6 @@
 /** The traces view: a headline and chart for the selected period, followed by the list of matching traces. */
 import './traces.css';
-import type { TraceOverview, RankedTrace } from '../../../src/common/api-types.ts';
+import type { RankedTrace } from '../../../src/common/api-types.ts';
 import { signal } from '@preact/signals';
 import { useEffect, useMemo, useRef } from 'preact/hooks';
 import {
@@ -14,7 +14,7 @@ import {
 import { ApiError } from '../../api.ts';
 import { getLongJson } from '../../long-query.ts';
 import { focusSearchBox, useSearchBox } from '../../search-box/search-box.tsx';
-import { pluralize, formatDuration, toNs } from '../../format.ts';
+import { formatDuration, toNs } from '../../format.ts';
 import { useRowShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { lazy } from '../../shared/lazy.tsx';
@@ -27,10 +27,6 @@ import { getChartPeriod, parseLastCondition, setLastCondition } from './search-p
 import { ListHeader, getSelectedOrder, orderLabels } from './list-header.tsx';
 import { Overview } from './overview.tsx';
 import { getServiceColor } from '../../colors.ts';
-import { useTrace } from '../../trace/use-trace.ts';
-import { summarizeFailure } from '../../trace/failure-cause.ts';
-import { summarizeBottleneck } from '../../trace/trace-summary.ts';
-import { getRootDurationNs } from './trace-duration.ts';
 import { describeSearchCoverage } from './list-footer.ts';
 import {
   cancelLongPage,
@@ -70,6 +66,7 @@ import { GapsLink } from '../../shared/manual-link.tsx';
 const QueryErrorMessage = lazy(async () => (await import('./query-error.tsx')).QueryErrorMessage);
 const DidYouMean = lazy(async () => (await import('./did-you-mean.tsx')).DidYouMean);
 const ArchiveSearchButton = lazy(async () => (await import('./archive-search-button.tsx')).ArchiveSearchButton);
+const TracePreview = lazy(async () => (await import('./trace-preview.tsx')).TracePreview);
 const FirstRun = lazy(async () => (await import('../send/send.tsx')).FirstRun);
 
 /** Loaded lazily, because the list renders without it. */
@@ -287,49 +284,6 @@ function ListFooter({ search, rowCount }: { readonly search: SearchState | null;
         </>
       ) : null}
     </p>
-  );
-}
-
-/** Avoids requests while the user steps quickly through the list. */
-const previewDelayMs = 150;
-
-/** Previews the selected trace next to the list: a timeline of its services, and where the time went. */
-function TracePreview({ trace }: { readonly trace: TraceOverview }) {
-  const { traceId, startNs, durationNs, root, spans: spanCount, errors: errorCount, services } = trace;
-  const { loaded, error } = useTrace(traceId, { delayMs: previewDelayMs });
-  const totalNs = Math.max(1, Number(durationNs));
-  return (
-    <aside class="card preview" aria-label="Preview">
-      <h2>
-        <bdi>{root === null ? traceId : `${root.service} ${root.name}`}</bdi>
-      </h2>
-      <p class="quiet">
-        {formatDuration(getRootDurationNs(trace))}, {pluralize(spanCount, 'span')},{' '}
-        <span class={errorCount > 0 ? 'error' : ''}>
-          {errorCount > 0 ? `✕ ${pluralize(errorCount, 'error')}` : 'no errors'}
-        </span>
-      </p>
-      {loaded === null || loaded.failure === null ? null : <p>{summarizeFailure(loaded.trace, loaded.failure)}</p>}
-      <p class="where">{loaded === null ? error?.message : summarizeBottleneck(loaded.trace, loaded.path).text}</p>
-      <ul>
-        {services.map(([name, serviceStartNs, serviceDurationNs]) => (
-          <li key={name}>
-            <bdi>{name}</bdi>
-            <span class="number">{formatDuration(Number(serviceDurationNs))}</span>
-            <i
-              style={{
-                'margin-left': `${Math.min(99, (100 * Number(BigInt(serviceStartNs) - BigInt(startNs))) / totalNs)}%`,
-                width: `${(100 * Number(serviceDurationNs)) / totalNs}%`,
-                background: getServiceColor(name),
-              }}
-            />
-          </li>
-        ))}
-      </ul>
-      <p class="quiet">
-        <kbd>Enter</kbd> Open <kbd>x</kbd> Mark <kbd>Space</kbd> Close
-      </p>
-    </aside>
   );
 }
 
