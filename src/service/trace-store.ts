@@ -225,6 +225,13 @@ export class TraceStore {
       nodeContext: node.context,
       events,
       throttle,
+      findPackedWindow: (index) =>
+        node.context.packs.catalog.find(index) === null
+          ? undefined
+          : node
+              .requireGroup()
+              .index.getSearchableWindowsAfter(emptyLog.index)
+              .find(({ first, last }) => first <= index && index <= last),
       createReadApi: (visibility) => this.#createReadApi(visibility),
     });
     this.changePublisher = new ChangePublisher(node, this.events, this.changes);

@@ -5,7 +5,6 @@
  */
 import { toError } from '../../common/errors.ts';
 import type { DetectedChange, ChangesResponse } from '../../common/api-types.ts';
-import { limits } from '../../common/limits.ts';
 import { maxTenants } from '../../common/tenants.ts';
 import { minuteMs } from '../../common/units.ts';
 import type { ReadAccess } from '../../otlp/services.ts';
@@ -13,20 +12,24 @@ import { BoundedCache } from '../../platform/bounded-cache.ts';
 import { waitUntil } from '../../platform/timers.ts';
 import type { QueryThrottle } from '../../query/scan/throttle.ts';
 import { Visibility } from '../../query/visibility.ts';
-import { asIndex } from '../../raft/types.ts';
+import { asIndex, type Entry, type LogIndex } from '../../raft/types.ts';
 import type { NodeContext } from '../../replication/log-group.ts';
+import type { SearchableWindow } from '../../store/index/searchable-window.ts';
 import type { EventFeed } from '../events.ts';
 import type { ChangeReads } from './call-series.ts';
 import { retainedMinutes } from './call-table.ts';
 import { detectChanges, type MinuteRange } from './change-detection.ts';
 import { decodeChange } from './change-event.ts';
 import { compareOngoingFirst, confirmGroups, type Suspicions } from './confirm-groups.ts';
+import { WatchedEntryReader } from './watched-entries.ts';
 import { type WatchState, type WatchedLog, ChangeWatcher } from './watcher.ts';
 
 export interface ChangeServiceOptions {
   readonly nodeContext: NodeContext;
   readonly events: Pick<EventFeed, 'appliedIndex' | 'logTimeMs' | 'findIndexBefore'>;
   readonly throttle: QueryThrottle;
+  /** Returns the index window of a packed entry, and nothing for any other. */
+  readonly findPackedWindow: (index: LogIndex) => SearchableWindow | undefined;
   /** Returns the read operations for a client with this visibility. */
   readonly createReadApi: (visibility: Visibility) => ChangeReads;
 }
@@ -65,6 +68,7 @@ export class ChangeService {
     this.#getCache = nodeContext.filteredLog.memoizeUntilDeletion(
       () => new BoundedCache<string, CachedResult>(maxCachedResults),
     );
+    const reader = new WatchedEntryReader(nodeContext, options.findPackedWindow);
     this.#log = {
       get appliedIndex() {
         return events.appliedIndex;
@@ -78,9 +82,7 @@ export class ChangeService {
       findIndexBefore: (timeMs) => events.findIndexBefore(timeMs),
       readAfter: async (index) => {
         const { appliedIndex } = events;
-        if (appliedIndex <= index) return [];
-        const deadlineMs = clock.monotonicMs() + limits.readDeadlineMs;
-        return nodeContext.filteredLog.readRange(asIndex(index + 1), appliedIndex, limits.appendBytesMax, deadlineMs);
+        return appliedIndex <= index ? [] : reader.read(asIndex(index + 1), appliedIndex, events.logTimeMs);
       },
     };
     this.#watcher = new ChangeWatcher({ clock, codec, throttle, logger: nodeContext.logger, log: this.#log });
@@ -123,7 +125,7 @@ export class ChangeService {
     // The watcher may be some seconds behind.
     for (let { lastIndex } = state; lastIndex < appliedIndex;) {
       const entries = await this.#log.readAfter(lastIndex);
-      changeEntries.push(...entries.filter(({ kind }) => kind === 'notice'));
+      changeEntries.push(...entries.filter((entry): entry is Entry => entry.kind === 'notice'));
       lastIndex = entries.at(-1)?.index ?? appliedIndex;
     }
     return changeEntries.map(decodeChange);

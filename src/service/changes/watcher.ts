@@ -5,7 +5,7 @@
 import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
 import { defaultTenant } from '../../common/tenants.ts';
-import { minuteMs, nsPerMs } from '../../common/units.ts';
+import { minuteMs } from '../../common/units.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Codec } from '../../platform/codec.ts';
 import { runSync } from '../../platform/executor.ts';
@@ -14,12 +14,11 @@ import { sumCounts } from '../../query/counts.ts';
 import { visitFrameSpans } from '../../query/scan/block-spans.ts';
 import type { QueryThrottle } from '../../query/scan/throttle.ts';
 import { emptyLog, type Entry, type LogIndex } from '../../raft/types.ts';
-import { BlockReader } from '../../store/blocks/block-reader.ts';
 import { CallCounter } from './call-counter.ts';
 import { CallTable, retainedMinutes } from './call-table.ts';
 import { FrameSampler } from './frame-sampler.ts';
 import { countingDelayMs, lateAfterMs, TraceAssembler } from './trace-assembler.ts';
-import { readRecordCount, readSpanCount } from '../../store/blocks/block-format.ts';
+import { openWatchedBlock, type WatchedEntry } from './watched-entries.ts';
 
 /** The part of the log's interface that the watcher needs. */
 export interface WatchedLog {
@@ -34,7 +33,7 @@ export interface WatchedLog {
   /**
    * Returns a batch of the entries after an index, which is empty if there are none yet. Rejects if they have expired.
    */
-  readonly readAfter: (lastIndex: LogIndex) => Promise<readonly Entry[]>;
+  readonly readAfter: (lastIndex: LogIndex) => Promise<readonly WatchedEntry[]>;
 }
 
 export interface WatcherOptions {
@@ -116,7 +115,7 @@ export class WatchState {
   }
 
   /** Yields periodically. */
-  *addEntry(entry: Entry, codec: Codec): Generator<void, void, void> {
+  *addEntry(entry: WatchedEntry, codec: Codec): Generator<void, void, void> {
     const { timeMs } = entry;
     this.lastIndex = entry.index;
     if (entry.kind === 'notice')
@@ -124,18 +123,16 @@ export class WatchState {
         ...this.changeEntries.filter((earlierEntry) => earlierEntry.timeMs > timeMs - retainedMinutes * minuteMs),
         entry,
       ];
-    const spanCount = entry.kind === 'block' ? readSpanCount(entry.payload) - readRecordCount(entry.payload) : 0;
-    if (spanCount > 0) {
-      const block = new BlockReader(entry.payload, codec);
-      const lastSpanMs = Number(block.header.maxEndUnixNano / nsPerMs);
-      this.isInBackfill = lastSpanMs < timeMs - lateAfterMs;
-      const sampledBlock = { spanCount, frames: block.frameCount, lastSpanMs };
-      const { samplingFraction, frames } = this.#sampler.sample(entry, sampledBlock);
+    if (entry.kind === 'skipped-blocks') this.isInBackfill = true;
+    const block = openWatchedBlock(entry, codec);
+    if (block !== null) {
+      this.isInBackfill = block.lastSpanMs < timeMs - lateAfterMs;
+      const { samplingFraction, frames } = this.#sampler.sample(entry, block);
       const minute = Math.floor(timeMs / minuteMs);
       const totals = this.#totalsByMinute.get(minute) ?? { samplingFraction, spanCount: 0 };
       this.#totalsByMinute.set(minute, totals);
       totals.samplingFraction = Math.min(totals.samplingFraction, samplingFraction);
-      yield* visitFrameSpans(block, frames, (span) => {
+      yield* visitFrameSpans(block.spans, frames, (span) => {
         totals.spanCount += 1;
         // A lagging node can apply an entry after the watcher has moved past its time. Its spans then count as late.
         this.#assembler.add(span, Math.max(timeMs, this.#caughtUpAtMs));

@@ -101,7 +101,7 @@ export class EntryRebuilder {
       yield;
     }
     const rows = block.getRows();
-    const [minStartUnixNano, maxEndUnixNano] = getTimeRange(block, metadata);
+    const [minStartUnixNano, maxEndUnixNano] = getBlockTimeRange(block, metadata);
     const payload = encodeBlock({
       ...metadata,
       minStartUnixNano,
@@ -120,7 +120,10 @@ export class EntryRebuilder {
   }
 }
 
-function getTimeRange(block: PackedBlock, { timeRange }: BlockMetadata): [minStartNs: bigint, maxEndNs: bigint] {
+export function getBlockTimeRange(
+  block: PackedBlock,
+  { timeRange }: BlockMetadata,
+): [minStartNs: bigint, maxEndNs: bigint] {
   if (timeRange !== null) return [toDataView(timeRange).getBigUint64(0), toDataView(timeRange).getBigUint64(8)];
   const { pack } = block;
   const { startTimes, endTimes, rowShape } = pack.rows;

@@ -28,6 +28,7 @@ test('does not return stale results while it rereads the log after an idle perio
     nodeContext: { platform, filteredLog, logger: silentLogger } as unknown as NodeContext,
     events: { appliedIndex: logIndex, logTimeMs: 1e12, findIndexBefore: () => findIndex() },
     throttle: { run: async () => [] } as never,
+    findPackedWindow: () => undefined,
     createReadApi: () => {
       throw new Error('unexpected count');
     },
