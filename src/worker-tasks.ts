@@ -5,7 +5,8 @@ import { callGraphTask } from './query/analysis/call-graph-task.ts';
 import { traceIdsTask, traceRowsTask } from './query/join/trace-ids-task.ts';
 import { measureTask } from './query/measure/measure-task.ts';
 import { traceValuesTask } from './query/scan/trace-value-task.ts';
-import { assembleSpansTask, findBlocksTask, findRunEntriesTask } from './query/tasks/scan-tasks.ts';
+import { assembleSpansTask, assembleWaveTask, findBlocksTask, findRunEntriesTask } from './query/tasks/scan-tasks.ts';
+import { arrivalsTask, longestSpansTask, tallyTask } from './query/tasks/span-number-task.ts';
 import { verifyPackTask, writePackTask } from './store/packs/pack-tasks.ts';
 import { buildRunIndexTask, verifyRunIndexTask } from './store/runs/run-builder.ts';
 import { buildScanIndexTask, verifyScanIndexTask } from './store/segments/scan-index-builder.ts';
@@ -19,11 +20,18 @@ const tasks: readonly AnyTask[] = [
   verifyRunIndexTask,
   findBlocksTask,
   assembleSpansTask,
+  assembleWaveTask,
   findRunEntriesTask,
-  ...[summarizeTask, measureTask, traceIdsTask, traceRowsTask, traceValuesTask].flatMap(({ forPacks, forRuns }) => [
-    forPacks,
-    forRuns,
-  ]),
+  ...[
+    summarizeTask,
+    measureTask,
+    traceIdsTask,
+    traceRowsTask,
+    traceValuesTask,
+    arrivalsTask,
+    tallyTask,
+    longestSpansTask,
+  ].flatMap(({ forPacks, forRuns }) => [forPacks, forRuns]),
   callGraphTask,
 ];
 

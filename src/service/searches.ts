@@ -96,6 +96,8 @@ export interface ArchiveSearchDeps {
 }
 
 export class SearchService {
+  /** Whether the searches run on a gateway. */
+  readonly isFederated: boolean = false;
   readonly #views: ReadViewFactory;
   readonly #archiveDeps: ArchiveSearchDeps;
 
@@ -342,6 +344,7 @@ export class SearchService {
         {
           ...view,
           partialTraces,
+          canJoin: true,
           ...(request.visit === undefined ? {} : { visit: request.visit }),
           ...this.#createArchiveSource(request, files, archiveState, snapshot),
           emptyPageDeadlineMs:

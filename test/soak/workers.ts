@@ -16,6 +16,7 @@ const featuresByTask = new Map<unknown, Feature>([
   ['verify-pack', 'packs verified on a worker'],
   ['measure', 'column scans on a worker'],
   ['assemble-spans', 'span scans on a worker'],
+  ['assemble-wave', 'span scans on a worker'],
 ]);
 
 export async function watchWorkersUntilEnd(run: SoakRun): Promise<void> {

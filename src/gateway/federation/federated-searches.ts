@@ -97,6 +97,7 @@ export interface FederatedSearchOptions extends FanOutOptions {
 }
 
 export class FederatedSearchService implements NodeSearches {
+  readonly isFederated = true;
   readonly #options: FederatedSearchOptions;
   readonly #visibility: Visibility;
 

@@ -84,7 +84,7 @@ export async function readSpanPage(view: SearchOptions, request: SpanPageRequest
   const { traces, visitedRecords, roots } = encoding;
   if (view.archive !== undefined) requireArchiveSupport(traces, roots !== undefined);
   const collector = new PageCollector(request);
-  const [condition, sink] = [getPrimarySpanCondition(traces), { addSpan: collector.add }];
+  const [condition, sink] = [getPrimarySpanCondition(traces), { addSpan: collector.add, takesWaves: true }];
   let oddTraceId: string | undefined;
   const scanView = { ...view, onOmittedRecords: (traceId: string) => void (oddTraceId ??= traceId) };
   // A gateway joins even a simple query, because only a join fetches the spans of cells.

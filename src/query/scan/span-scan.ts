@@ -20,8 +20,8 @@ import { toRecordCondition, withoutRecordTests } from '../language/record-condit
 import type { ReadView, ScanWindow, ViewWindow } from '../read-view.ts';
 import { toPortableCondition } from '../tasks/portable-condition.ts';
 import type { ScanSpec, TraceDiversion, TraceFilter } from '../tasks/scan-protocol.ts';
-import { assembleSpansTask, findBlocksTask } from '../tasks/scan-tasks.ts';
-import { visitAssembledSpans } from '../tasks/span-batch.ts';
+import { assembleSpansTask, assembleWaveTask, findBlocksTask } from '../tasks/scan-tasks.ts';
+import { type AssembledSpans, visitAssembledSpans } from '../tasks/span-batch.ts';
 import { allTime, type TimeRangeNs } from '../time-range.ts';
 import { hasPredicate } from '../vector/class-test.ts';
 import { isDecidedByColumns } from '../vector/selector.ts';
@@ -231,13 +231,13 @@ export class SpanScan {
         (findSegment(group[0] as CandidateBlock) === null && (conversionCount += 1) > maxConversionsPerWave),
     );
     const wave = end < 0 ? groups : groups.slice(0, end);
-    if (columns !== undefined && this.#residualMatcher === null && wave.length > 0) {
+    const usesColumns = columns !== undefined && this.#residualMatcher === null;
+    if ((usesColumns || sink.takesWaves === true) && wave.length > 0) {
       const startMs = clock.monotonicMs();
-      const outputBytes = yield* this.#visitColumns(
-        wave,
-        { addSpan: sink.addSpan, columns },
-        wave.length > 1 ? { deadlineMs } : {},
-      );
+      const options = wave.length > 1 ? { deadlineMs } : {};
+      const outputBytes = yield* usesColumns
+        ? this.#visitColumns(wave, { addSpan: sink.addSpan, columns }, options)
+        : this.#visitSpans({ task: assembleWaveTask, params: null, ...options }, wave, sink.addSpan);
       if (outputBytes !== null) {
         const endMs = clock.monotonicMs();
         const cost = { groupCount: wave.length, elapsedMs: endMs - startMs, outputBytes };
@@ -252,19 +252,28 @@ export class SpanScan {
 
   /** With `selectsCopies`, a distinct scan visits only the copies that it would otherwise hide. */
   *visitGroup(group: BlockGroup, { addSpan, columns }: SpanSink, selectsCopies = false): WaitingJob<void> {
-    const matcher = this.#residualMatcher;
     if (group.length === 0) return;
-    if (columns !== undefined && matcher === null) {
+    if (columns !== undefined && this.#residualMatcher === null)
       yield* this.#visitColumns([group], { addSpan, columns }, { selectsCopies });
-      return;
-    }
-    const results = yield* this.#dispatch({ task: assembleSpansTask, params: null, selectsCopies }, [group], {
-      addSpan,
-    });
-    const matches = matcher && toSpanTest(matcher);
-    yield* visitAssembledSpans(results?.map(({ output }) => output) ?? [], (scope, bytes, fields, entryTimeMs) => {
-      if (matches?.(scope, bytes, fields) !== false) addSpan(scope, bytes, fields, entryTimeMs);
-    });
+    else yield* this.#visitSpans({ task: assembleSpansTask, params: null, selectsCopies }, [group], addSpan);
+  }
+
+  /** Returns the size of the spans, or null if nothing was added because a task was abandoned. */
+  *#visitSpans(
+    request: TaskRequest<null, AssembledSpans>,
+    groups: readonly BlockGroup[],
+    addSpan: SpanVisitor,
+  ): WaitingJob<number | null> {
+    const results = yield* this.#dispatch(request, groups, { addSpan });
+    if (results === null) return null;
+    const matches = this.#residualMatcher && toSpanTest(this.#residualMatcher);
+    yield* visitAssembledSpans(
+      results.map(({ output }) => output),
+      (scope, bytes, fields, entryTimeMs) => {
+        if (matches?.(scope, bytes, fields) !== false) addSpan(scope, bytes, fields, entryTimeMs);
+      },
+    );
+    return sumCounts(results.map(({ outputBytes }) => outputBytes));
   }
 
   /** Returns the size of the partial results, or null if nothing was added because a task was abandoned. */

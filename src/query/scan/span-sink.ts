@@ -24,4 +24,6 @@ export interface SpanSink {
   readonly addSpan: SpanVisitor;
   /** Absent if the sink needs whole spans. */
   readonly columns?: ColumnSink | undefined;
+  /** Whether whole spans are assembled in waves, which is faster but suits only a scan that does not stop early. */
+  readonly takesWaves?: boolean;
 }

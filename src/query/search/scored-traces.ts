@@ -12,14 +12,16 @@ export interface ScoredTraces {
   readonly searchedToNs: bigint | null;
   /** Whether the deadline ended the search. */
   readonly isTruncated: boolean;
+  readonly getScore: (trace: RankedSummary) => number;
 }
 
 /** A trace's score is the highest among its spans that meet the primary span condition. Also calls `options.visit`. */
 export async function findScoredTraces(
-  { traces, time, limit }: Pick<SearchRequest, 'traces' | 'time' | 'limit'>,
+  request: Pick<SearchRequest, 'traces' | 'time' | 'limit' | 'candidates'>,
   scoreSpan: (span: SpanFields) => number,
   options: SearchOptions,
 ): Promise<ScoredTraces> {
+  const { traces, time } = request;
   const scores = new Map<string, number>();
   const matcher = compileSpanCondition(getPrimarySpanCondition(traces));
   const visit: NonNullable<SearchOptions['visit']> = function* (traceId, spans, rankNs, searchTime) {
@@ -33,9 +35,9 @@ export async function findScoredTraces(
     scores.set(traceId, maxScore);
     return yield* options.visit?.(traceId, spans, rankNs, searchTime) ?? [];
   };
-  const results = search({ traces, time, limit, after: null }, { ...options, visit });
+  const results = search({ ...request, after: null }, { ...options, visit });
   const summaries: RankedSummary[] = [];
   const getScore = ({ traceId }: RankedSummary): number => scores.get(traceId) ?? -Infinity;
   const { searchedToNs, isTruncated } = await drainSearch(results, (summary) => summaries.push(summary));
-  return { traces: summaries.sort((a, b) => getScore(b) - getScore(a)), searchedToNs, isTruncated };
+  return { traces: summaries.sort((a, b) => getScore(b) - getScore(a)), searchedToNs, isTruncated, getScore };
 }

@@ -12,7 +12,7 @@
  * it tests attributes or text, a span can also meet it through a log record. The search then scans the records as well,
  * and the time of a record bounds the rank of its span (rule S6). That rank can precede the time range.
  *
- * A long search that rejects most of its candidates replaces the scan for spans with a join (search-join.ts).
+ * A search that rejects most of its candidates replaces the scan for spans with a join (search-join.ts).
  *
  * A gateway has no logs. Its queue holds searches in other clusters in place of windows and blocks.
  */
@@ -39,6 +39,7 @@ import {
   type TimeRangeNs,
   toRecordTimeRange,
 } from '../time-range.ts';
+import { isImpossibleQuery } from './impossible-query.ts';
 import type { PartialTraceFilter, PartialTraceTest } from './partial-traces.ts';
 import { restoreDrivingPredicate, ensureRanked } from './ranking.ts';
 import { type SearchEffort, SearchJoin } from './search-join.ts';
@@ -63,6 +64,8 @@ export interface SearchRequest {
   readonly scanTime?: TimeRangeNs;
   /** Searches that differ only in `scanTime` must share a plan. */
   readonly plan?: SearchPlan;
+  /** If present, nothing is scanned, and only these traces are evaluated. Each ID is a latin1 string. */
+  readonly candidates?: readonly string[];
   /** Maximum number of results on the page. */
   readonly limit: number;
   /** The end of the previous page, or null for the first page. */
@@ -73,6 +76,8 @@ export interface SearchRequest {
 export interface SearchOptions extends ReadView {
   /** Present if an aggregation or an export includes the archive. */
   readonly archive?: ArchivedSpans;
+  /** Lets a short search use a join, as a long one does. The view's windows must cover all blocks of its traces. */
+  readonly canJoin?: boolean;
   /** If no further page will be requested, the search can stop at its deadline without having made progress. */
   readonly isOnlyPage?: boolean;
   /**
@@ -180,6 +185,7 @@ export type SearchResults = AsyncGenerator<RankedSummary, SearchEnd, void>;
 
 /** Rejects with a `CorruptionError`, or with the error of a failed read. */
 export async function* search(request: SearchRequest, options: SearchOptions): SearchResults {
+  if (isImpossibleQuery(request.traces)) return { next: null, searchedToNs: null, isTruncated: false };
   const condition = options.visibility.restrictTraces(ensureRanked(request.traces));
   const plan = request.after ?? request.plan ?? (await planSearch(request.traces, request.time, options));
   return yield* new SearchRun(condition, plan, request, options).run();
@@ -222,10 +228,11 @@ class SearchRun {
     this.#request = request;
     this.#plan = plan;
     this.#condition = condition;
-    this.#effort = { startMs: options.clock.monotonicMs(), newestNs: null, matchCount: 0, rejectedCount: 0 };
+    this.#effort = { matchCount: 0, rejectedCount: 0 };
     // A join does not cover the archive.
     const hasJoinSource = options.remote === undefined || options.remote.join !== undefined;
-    this.#canJoin = options.progress !== undefined && hasJoinSource && !hasOnlySpanConditions(condition);
+    const mayJoin = options.progress !== undefined || options.canJoin === true;
+    this.#canJoin = mayJoin && hasJoinSource && !hasOnlySpanConditions(condition);
     const drivingPredicate = restoreDrivingPredicate(condition, plan.operandIndexes);
     this.#scanTime =
       after === null || after.scanToNs > scanTime.toNs ? scanTime : { ...scanTime, toNs: after.scanToNs };
@@ -236,6 +243,8 @@ class SearchRun {
     this.#traceMatcher = new TraceMatcher(condition, time);
     this.#loadPartialTraceTest = options.partialTraces?.compile(condition) ?? null;
     this.#blockCache = new OpenBlockCache(options.codec);
+    for (const id of request.candidates ?? []) this.#addTrace(id, this.#scanTime.toNs);
+    if (request.candidates !== undefined) return;
     for (const id of ids) this.#addTrace(Buffer.from(id, 'hex').toString('latin1'), this.#scanTime.toNs);
     if (residual === null) return;
     const hasSpansLeft = this.#scanTime.fromNs <= this.#scanTime.toNs;
@@ -306,14 +315,14 @@ class SearchRun {
     for (let headItem = queue.first; headItem !== undefined; headItem = queue.first) {
       const endNs = this.#getReportableBound(headItem.boundNs, resultCount === 0 ? null : lastPosition);
       const canStop = this.#options.isOnlyPage === true || resultCount > 0 || endNs < pageStartNs;
-      const isTruncated = canStop && this.#isPastDeadline(resultCount > 0);
+      const isTruncated = canStop && this.#options.clock.monotonicMs() >= this.#getDeadlineMs(resultCount > 0);
       if (resultCount === limit || isTruncated)
         return { ...this.#endPage(endNs, lastPosition), isTruncated: isTruncated && resultCount < limit };
       reportProgress?.(Math.max(resultCount / limit, this.#windowCounts.expanded / (this.#windowCounts.total || 1)));
       if (this.#startJoin(headItem)) continue;
       switch (headItem.kind) {
         case 'join':
-          await this.#expandJoin(headItem);
+          await this.#expandJoin(headItem, this.#getDeadlineMs(resultCount > 0));
           break;
         case 'window':
           // Most searches end in the first window. Longer ones would spend half their time waiting for sequential
@@ -354,9 +363,9 @@ class SearchRun {
     return this.#options.remote === undefined ? readConcurrency : remoteConcurrency;
   }
 
-  #isPastDeadline(hasResults: boolean): boolean {
-    const { clock, deadlineMs, emptyPageDeadlineMs = deadlineMs } = this.#options;
-    return clock.monotonicMs() >= (hasResults ? deadlineMs : emptyPageDeadlineMs);
+  #getDeadlineMs(hasResults: boolean): number {
+    const { deadlineMs, emptyPageDeadlineMs = deadlineMs } = this.#options;
+    return hasResults ? deadlineMs : emptyPageDeadlineMs;
   }
 
   /**
@@ -444,12 +453,12 @@ class SearchRun {
     return true;
   }
 
-  /** Queues the traces that may match in the next slice of a join. */
-  async #expandJoin(item: JoinItem): Promise<void> {
+  /** Queues the traces that may match in the newest part of the range that remains for a join. */
+  async #expandJoin(item: JoinItem, deadlineMs: number): Promise<void> {
     this.#queue.pop();
     const time = intersectTimeRanges(this.#scanTime, { fromNs: 0n, toNs: item.boundNs });
     if (time.fromNs > time.toNs) return;
-    const page = await item.join.findNext(time, this.#request.limit);
+    const page = await item.join.findNext(time, this.#request.limit, deadlineMs);
     if (page === null) return this.#addScan(item.driver, time, 'spans');
     for (const { id, newestNs } of page.traces) this.#addTrace(id, newestNs);
     if (page.searchedToNs !== null) this.#queue.push({ ...item, boundNs: page.searchedToNs });
@@ -513,7 +522,6 @@ class SearchRun {
       const spans = yield* spanReaders[index] as Generator<void, SpanSlice[], void>;
       yield* matcher.evaluate(spans);
       const boundNs = matcher.rank;
-      this.#effort.newestNs ??= newestMatchNs;
       this.#effort[boundNs === null ? 'rejectedCount' : 'matchCount'] += 1;
       if (boundNs === null || !this.#isAfterCursor(boundNs, traceId.toString('hex'))) continue;
       if ((yield* partialTraceTests[index]?.(spans) ?? []) === true) continue;

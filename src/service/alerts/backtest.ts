@@ -4,6 +4,7 @@ import { formatCount, formatLongDuration, pluralize } from '../../common/format.
 import { describeGaps, type Gap, mergeGaps } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { sleep } from '../../platform/timers.ts';
+import { compareStrings } from '../../query/aggregate/merge.ts';
 import { type TimeRangeMs, toTimeRangeNs } from '../../query/time-range.ts';
 import { measureSpans } from '../measure-spans.ts';
 import { AlertLog } from './alert-log.ts';
@@ -21,6 +22,7 @@ import { findPendingSpans, type PendingSpans } from './long-spans.ts';
 import { formatLateCount, MissedSpans } from './missed-spans.ts';
 import { listCoverageWarnings } from './rule-status.ts';
 import { applyMeasurement } from './threshold-evaluation.ts';
+import { type JoinedSlice, TriggerJoin } from './trigger-join.ts';
 import { hasBatchThrough, TriggerReader, type TriggerVisit } from './trigger-reader.ts';
 import { checkNames } from './unseen-names.ts';
 import { measureWindow } from './window-measurement.ts';
@@ -66,7 +68,9 @@ export async function backtestRule(rule: AlertRule, options: BacktestOptions): P
   const range = { fromMs: options.fromMs, toMs: options.toMs };
   const hasTime = isVisible && options.getRemainingMs() > 0;
   const nameWarnings = hasTime ? await checkNames(rule, options.views, range, 'the time range') : [];
-  const transitions = findings.transitions.toSorted((a, b) => a.timeMs - b.timeMs);
+  const transitions = findings.transitions.toSorted(
+    (a, b) => a.timeMs - b.timeMs || compareStrings(a.traceId ?? '', b.traceId ?? ''),
+  );
   const fired = transitions.filter(({ state }) => state === 'firing').length;
   for (const [gap] of findings.skipped) options.onGap?.(gap);
   const skipped = findings.skipped.map(([, message]) => message);
@@ -111,8 +115,9 @@ async function backtestTraces(
   { transitions, skipped, coverage }: Findings,
 ): Promise<void> {
   const { alert, tenant } = rule;
+  const range = { fromMs, toMs: Math.min(toMs, nowMs - rule.afterMs) };
   const startIndex = await log.findIndexBefore(fromMs);
-  const lastIndex = await log.findIndexBefore(Math.min(toMs, nowMs - rule.afterMs));
+  const lastIndex = await log.findIndexBefore(range.toMs);
   const expiredMs = Math.min(toMs, await log.readTimeMs(log.baseIndex)) - fromMs;
   if (log.baseIndex > 0 && expiredMs >= 0)
     skipped.push([
@@ -127,14 +132,33 @@ async function backtestTraces(
   };
   const reader = new TriggerReader(log, rule);
   const cursor: TriggerCursor = { index: startIndex, batch: null };
+  const reportProgress = (): void => onProgress((cursor.index - startIndex) / (lastIndex - startIndex));
+  const visitSlice = async (slice: JoinedSlice): Promise<boolean> => {
+    const entries = { startIndex, afterIndex: cursor.index, lastIndex: slice.lastIndex };
+    for (const traceId of slice.traceIds) {
+      if (getRemainingMs() <= 0) return false;
+      const verdict = await reader.verdicts.findFiring(traceId, entries);
+      if (verdict !== null) await visit(traceId, verdict);
+    }
+    return true;
+  };
+  // Only a long backtest has the time to join large slices. The reader takes whatever the join leaves.
+  const join = log.view.progress === undefined ? null : new TriggerJoin(log, rule, range);
+  while (join !== null && cursor.index < lastIndex && getRemainingMs() > 0) {
+    reportProgress();
+    const slice = await join.joinNext(cursor.index, lastIndex, log.view.clock.monotonicMs() + getRemainingMs());
+    if (slice === null || !(await visitSlice(slice))) break;
+    coverage.examined += slice.triggerCount;
+    if (slice.triggerCount > 0) coverage.lastSeenAtMs = slice.lastArrivalMs;
+    cursor.index = slice.lastIndex;
+  }
   while (hasBatchThrough(cursor, lastIndex) && getRemainingMs() > 0) {
-    onProgress((cursor.index - startIndex) / (lastIndex - startIndex));
+    reportProgress();
     await reader.visitBatch(cursor, { startIndex, lastIndex, budgetMs: getRemainingMs(), coverage, visit });
   }
   if (cursor.index < lastIndex)
     skipped.push([timeoutGap, describeTimeout(toMs - (await log.readTimeMs(cursor.index + 1)))]);
-  const starts = { fromMs, toMs: Math.min(toMs, nowMs - rule.afterMs) };
-  const late = await evaluateLateTriggers(rule, log, { starts, afterIndex: lastIndex, getRemainingMs });
+  const late = await evaluateLateTriggers(rule, log, { starts: range, afterIndex: lastIndex, getRemainingMs });
   const firedIds = new Set(transitions.map(({ traceId }) => traceId));
   for (const [traceId, startMs] of late.firings)
     if (!firedIds.has(traceId))

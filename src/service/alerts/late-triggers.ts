@@ -4,13 +4,22 @@
  * is judged as it is now.
  */
 import type { Gap } from '../../common/gaps.ts';
-import { minuteMs, nsPerMs } from '../../common/units.ts';
+import { minuteMs, nsPerMs, nsPerMsNumber } from '../../common/units.ts';
 import { traceIdBytes } from '../../otlp/constants.ts';
+import type { SpanFields } from '../../otlp/span-fields.ts';
 import { joinTraces } from '../../query/join/trace-join.ts';
 import { getPrimarySpanCondition } from '../../query/language/query-rewrites.ts';
-import type { ReadView } from '../../query/read-view.ts';
-import { SpanScan } from '../../query/scan/span-scan.ts';
-import { type TimeRangeMs, type TimeRangeNs, toTimeRangeNs } from '../../query/time-range.ts';
+import type { SpanCondition } from '../../query/language/query.ts';
+import type { ReadView, ScanWindow } from '../../query/read-view.ts';
+import { scanSpans, SpanScan } from '../../query/scan/span-scan.ts';
+import type { ColumnSink } from '../../query/scan/span-sink.ts';
+import type { SpanVisitor } from '../../query/scan/span-slice.ts';
+import { toSingleStepGrid } from '../../query/scan/step-grid.ts';
+import type { ColumnParams } from '../../query/tasks/column-task.ts';
+import { type SpanTally, tallyTask } from '../../query/tasks/span-number-task.ts';
+import { getStartUpperBound, type TimeRangeMs, type TimeRangeNs, toTimeRangeNs } from '../../query/time-range.ts';
+import type { LogIndex } from '../../raft/types.ts';
+import { hasIndexInRange } from '../../store/log/sorted-indexes.ts';
 import type { AlertLog } from './alert-log.ts';
 import type { TraceRule } from './alert-rule.ts';
 
@@ -32,7 +41,15 @@ export interface LateTriggers {
 
 /** An exporter that batches or retries takes this long, so a span that arrives sooner has not been imported. */
 const minDelayMs = minuteMs;
+const shortSpanMs = minuteMs;
 const blocksPerVisit = 16;
+
+type Trigger = readonly [traceId: string, startMs: number];
+
+const toTrigger = (bytes: Buffer, { traceIdOffset, startNs }: SpanFields): Trigger => [
+  bytes.toString('hex', traceIdOffset, traceIdOffset + traceIdBytes),
+  Number(startNs / nsPerMs),
+];
 
 export async function evaluateLateTriggers(
   rule: TraceRule,
@@ -45,30 +62,86 @@ export async function evaluateLateTriggers(
   const time = toTimeRangeNs(starts);
   const deadlineMs = log.view.clock.monotonicMs() + getRemainingMs();
   const view = { ...log.view, deadlineMs, visibility: log.view.visibility.narrowToTenant(rule.tenant) };
-  const scan = new SpanScan(view, getPrimarySpanCondition(rule.traces), time, { isDistinct: true });
-  let matches: ReadonlySet<string> | null = null;
+  const condition = getPrimarySpanCondition(rule.traces);
+  const withDuration = (operator: '<=' | '>'): SpanCondition => ({
+    kind: 'and',
+    operands: [condition, { kind: 'duration', operator, ns: BigInt(shortSpanMs) * nsPerMs }],
+  });
+  const scans = {
+    all: new SpanScan(view, condition, time, { isDistinct: true }),
+    long: new SpanScan(view, withDuration('>'), time, { isDistinct: true }),
+  };
   const delayMs = Math.max(rule.afterMs, minDelayMs);
-  for (const window of log.listWindows('spans', afterIndex, log.lastIndex)) {
-    if (Math.min(window.times.near.min, window.times.far.min) + delayMs > window.timeMs) continue;
+  const timedOut = (): LateTriggers => ({
+    ...result,
+    gaps: [...result.gaps, { kind: 'not-searched', reason: 'time' }],
+  });
+  let matches: ReadonlySet<string> | null = null;
+  const addFiring = ([traceId, startMs]: Trigger): void => {
+    if (matches?.has(traceId) === true)
+      result.firings.set(traceId, Math.min(startMs, result.firings.get(traceId) ?? Infinity));
+  };
+  /** The windows whose short triggers are all late, so that columns can count them. */
+  const importedWindows: ScanWindow[] = [];
+  const windows = log.listWindows('spans', afterIndex, log.lastIndex);
+  for (const [position, window] of windows.entries()) {
+    const boundNs = getStartUpperBound(window.times, time);
+    if (boundNs === null || Math.min(window.times.near.min, window.times.far.min) + delayMs > window.timeMs) continue;
+    const firstArrivalMs = windows[position - 1]?.timeMs ?? 0;
+    const isImported = Number(boundNs / nsPerMs) + shortSpanMs + delayMs < firstArrivalMs;
+    if (isImported) importedWindows.push(window);
+    const scan = isImported ? scans.long : scans.all;
     const blocks = (await scan.findCandidates(window)).filter(({ index }) => index > afterIndex);
     for (let start = 0; start < blocks.length; start += blocksPerVisit) {
-      if (getRemainingMs() <= 0) return { ...result, gaps: [...result.gaps, { kind: 'not-searched', reason: 'time' }] };
-      const triggers: (readonly [traceId: string, startMs: number])[] = [];
+      if (getRemainingMs() <= 0) return timedOut();
+      const triggers: Trigger[] = [];
       await scan.visit(blocks.slice(start, start + blocksPerVisit), (_, bytes, fields, arrivalMs = Infinity) => {
-        if (arrivalMs > Number(fields.endNs / nsPerMs) + delayMs)
-          triggers.push([
-            bytes.toString('hex', fields.traceIdOffset, fields.traceIdOffset + traceIdBytes),
-            Number(fields.startNs / nsPerMs),
-          ]);
+        if (arrivalMs > Number(fields.endNs / nsPerMs) + delayMs) triggers.push(toTrigger(bytes, fields));
       });
       if (triggers.length > 0) matches ??= await findMatches(rule, view, time, result.gaps);
       result.count += triggers.length;
-      for (const [traceId, startMs] of triggers) {
-        result.lastStartMs = Math.max(result.lastStartMs, startMs);
-        if (matches?.has(traceId) === true)
-          result.firings.set(traceId, Math.min(startMs, result.firings.get(traceId) ?? Infinity));
+      for (const trigger of triggers) {
+        result.lastStartMs = Math.max(result.lastStartMs, trigger[1]);
+        addFiring(trigger);
       }
     }
+  }
+  if (importedWindows.length === 0) return result;
+  const selection = { condition: withDuration('<='), time, isDistinct: true };
+  const importedView: ReadView = {
+    ...view,
+    windows: (range, contents) => (contents === 'records' ? view.windows(range, contents) : importedWindows),
+  };
+  const addTally = ({ count, lastStartNs }: SpanTally): [] => {
+    result.count += count;
+    result.lastStartMs = Math.max(
+      result.lastStartMs,
+      Math.min(starts.toMs - 1, Math.round(lastStartNs / nsPerMsNumber)),
+    );
+    return [];
+  };
+  const columns: ColumnSink<ColumnParams, SpanTally> = {
+    task: tallyTask,
+    params: { grid: toSingleStepGrid(time) },
+    merge: ({ output }) => addTally(output),
+  };
+  const addSpan: SpanVisitor = (_scope, _bytes, { startNs }) =>
+    void addTally({ count: 1, lastStartNs: Number(startNs) });
+  if ((await scanSpans(selection, importedView, { columns, addSpan })).searchedToNs !== null) return timedOut();
+  if (result.count > 0) matches ??= await findMatches(rule, view, time, result.gaps);
+  if (matches === null || matches.size === 0) return result;
+  // Few traces match, so their blocks are looked up.
+  const indexes = new Set<LogIndex>();
+  for (const traceId of matches) {
+    if (getRemainingMs() <= 0) return timedOut();
+    for (const { index } of await view.findBlocks(Buffer.from(traceId, 'hex'))) indexes.add(index);
+  }
+  const sortedIndexes = [...indexes].toSorted((a, b) => a - b);
+  const firingScan = new SpanScan(view, selection.condition, time, { isDistinct: true });
+  for (const window of importedWindows.filter(({ first, last }) => hasIndexInRange(sortedIndexes, first, last))) {
+    if (getRemainingMs() <= 0) return timedOut();
+    const blocks = (await firingScan.findCandidates(window)).filter(({ index }) => indexes.has(index));
+    await firingScan.visit(blocks, (_, bytes, fields) => addFiring(toTrigger(bytes, fields)));
   }
   return result;
 }

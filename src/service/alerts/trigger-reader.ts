@@ -12,7 +12,6 @@ import { allTime } from '../../query/time-range.ts';
 import type { AlertLog } from './alert-log.ts';
 import type { TraceRule } from './alert-rule.ts';
 import type { RuleState, TriggerCursor } from './alert-state.ts';
-import { RefutedTraces } from './refuted-traces.ts';
 import { TraceVerdicts, type Verdict } from './trace-verdicts.ts';
 
 export interface TriggerVisit {
@@ -38,8 +37,6 @@ export const hasBatchThrough = ({ index, batch }: TriggerCursor, lastIndex: numb
 export class TriggerReader {
   readonly verdicts: TraceVerdicts;
   readonly #log: AlertLog;
-  /** Only a long backtest visits enough batches to repay the join. */
-  readonly #refutedTraces: RefutedTraces | null;
   readonly #scans = new Map<'spans' | 'records', SpanScan>();
   /** Oldest first. A window has many batches, and is pruned only once for all of them. */
   readonly #prunedWindows: { scan: SpanScan; window: ScanWindow; blocks: readonly CandidateBlock[] }[] = [];
@@ -50,7 +47,6 @@ export class TriggerReader {
     const records = toRecordCondition(spans);
     this.#log = log;
     this.verdicts = new TraceVerdicts(log, view, rule);
-    this.#refutedTraces = view.progress === undefined ? null : new RefutedTraces(log, view, rule);
     this.#scans.set('spans', new SpanScan(view, spans, allTime, { contents: 'spans' }));
     if (records !== null) this.#scans.set('records', new SpanScan(view, records, allTime, { contents: 'records' }));
   }
@@ -120,11 +116,6 @@ export class TriggerReader {
         });
       }
     this.#log.requireRetained(afterIndex);
-    const sortedIds = [...traceIds].toSorted();
-    return {
-      sortedIds: (await this.#refutedTraces?.omitFrom(sortedIds, afterIndex)) ?? sortedIds,
-      triggerCount,
-      lastTriggerIndex,
-    };
+    return { sortedIds: [...traceIds].toSorted(), triggerCount, lastTriggerIndex };
   }
 }

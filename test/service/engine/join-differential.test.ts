@@ -24,6 +24,7 @@ import { EngineCluster, openNode, packingNode } from './engine-cluster.ts';
 import { getStartNs, type JoinedSpan, matchesStoredSpan, searchStoredSpans } from './naive-store.ts';
 import { attributeKeys, nowNs, RandomWorkload, serviceNames, tenantNames, workloadMinutes } from './random-workload.ts';
 import { hasAttribute } from '../../../src/query/language/record-condition.ts';
+import { findLongestTraces } from '../../../src/query/search/longest-traces.ts';
 import { SearchJoin } from '../../../src/query/search/search-join.ts';
 
 const seedCount = Number(process.env['ENGINE_SEEDS'] ?? (isDeep ? 20 : 5));
@@ -111,6 +112,26 @@ async function checkSearch({ random, api, spans, traces, time, label }: Trial): 
   );
 }
 
+async function checkLongest({ random, api, spans, traces, time, label }: Trial): Promise<void> {
+  const limit = random.pick([1, 3, 20]);
+  const result = await api.searches.withSearchView(Infinity, 'stale', (view) =>
+    findLongestTraces({ traces, time, limit }, view),
+  );
+  const durationsNs = new Map(searchStoredSpans(spans, traces, time).map(({ traceId }) => [traceId, 0]));
+  for (const stored of spans) {
+    const { span } = stored;
+    const knownNs = durationsNs.get(span.traceId);
+    if (knownNs === undefined || getStartNs(span) < time.fromNs || getStartNs(span) > time.toNs) continue;
+    if (matchesStoredSpan(stored, getPrimarySpanCondition(traces)))
+      durationsNs.set(span.traceId, Math.max(knownNs, Number(BigInt(span.endTimeUnixNano ?? 0) - getStartNs(span))));
+  }
+  expect(
+    result.traces.map(({ traceId }) => durationsNs.get(traceId)),
+    label,
+  ).toEqual([...durationsNs.values()].toSorted((a, b) => b - a).slice(0, limit));
+  expect(new Set(result.traces.map(({ traceId }) => traceId)).size, label).toBe(result.traces.length);
+}
+
 test.each(seeds)('seed %i: joins agree with a naive evaluation of the distinct spans', async (seed) => {
   const [random, covered] = [new SeededRandom(seed), new Set<string>()];
   const cluster = await EngineCluster.launch(
@@ -143,6 +164,7 @@ test.each(seeds)('seed %i: joins agree with a naive evaluation of the distinct s
       find.mockClear();
       await cluster.scheduler.complete(checkSearch(trial));
       if (find.mock.calls.length > 0) covered.add('search');
+      await cluster.scheduler.complete(checkLongest(trial));
       find.mockClear();
     }
   };

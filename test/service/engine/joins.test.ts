@@ -11,6 +11,7 @@ import { MemoryBudget } from '../../../src/query/keys/memory-budget.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { SpanScan } from '../../../src/query/scan/span-scan.ts';
 import { createStepsWithin } from '../../../src/query/scan/time-steps.ts';
+import { findLongestTraces } from '../../../src/query/search/longest-traces.ts';
 import type { TimeRangeNs } from '../../../src/query/time-range.ts';
 import { measureSpans } from '../../../src/service/measure-spans.ts';
 import type { NaiveSpan } from '../../query/naive-search.ts';
@@ -135,6 +136,38 @@ describe('with 60 payments per minute, of which all but one in 500 are booked te
     expect([...first.traces, ...second.traces].map(({ traceId }) => traceId)).toEqual(unbookedTraces.map(toTraceId));
     expect(second.end).toMatchObject({ next: null, isTruncated: false });
     expect(evaluate.mock.calls.length).toBeLessThan(800);
+  });
+
+  test('a short search lists rare matches without reading most candidates', async () => {
+    const evaluate = vi.spyOn(TraceMatcher.prototype, 'evaluate');
+    const request = { query: parseQuery(unbooked), time: lastHour, limit: 50, after: null, timeBudgetMs: minuteMs };
+    const page = await cluster.scheduler.complete(cluster.nodes[0].runningStore.searches.readPage(request, 'stale'));
+    expect(page.traces.map(({ traceId }) => traceId)).toEqual(unbookedTraces.map(toTraceId));
+    expect(evaluate.mock.calls.length).toBeLessThan(400);
+  });
+
+  test.each(['<0s', 'service:payment >2s <=2s', '{service:payment} trace<0s', '{<0s} or {service:ledger <1s >1s}'])(
+    'a search for %s ends without a scan',
+    async (q) => {
+      const findCandidates = vi.spyOn(SpanScan.prototype, 'findCandidates');
+      expect(await readPage(q, 10)).toMatchObject({ traces: [], end: { next: null, isTruncated: false } });
+      expect(findCandidates).not.toHaveBeenCalled();
+    },
+  );
+
+  test.each([
+    ['service:payment', 3, [0, 1, 2], 3],
+    [unbooked, 3, [1_499, 999, 499], 30],
+  ])('the longest traces for %s are ranked by columns', async (q, limit, expected, maxReads) => {
+    const evaluate = vi.spyOn(TraceMatcher.prototype, 'evaluate');
+    const { traces } = await cluster.scheduler.complete(
+      cluster.nodes[0].runningStore.searches.withSearchView(minuteMs, 'stale', (view) =>
+        findLongestTraces({ traces: parseQuery(q).traces, time: lastHour, limit }, view),
+      ),
+    );
+    // All durations are equal, so the lowest trace IDs win.
+    expect(new Set(traces.map(({ traceId }) => traceId))).toEqual(new Set(expected.map(toTraceId)));
+    expect(evaluate.mock.calls.length).toBeLessThanOrEqual(maxReads + 4);
   });
 
   test('a long search for frequent matches starts no join', async () => {
