@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import {
   buildHeatmapGrid,
+  computeShadePercent,
   getDurationLabels,
   toRelativeHeight,
   type TraceHistogram,
@@ -114,4 +115,9 @@ test('marks the columns before the fully counted range as incomplete', () => {
   const countBefore = (ms: number): number => countIncompleteColumns({ ...histogram, searchedTo: `${ms}000000` });
   expect(countIncompleteColumns(histogram)).toBe(0);
   expect([0, 1, 60_000, 60_001, 240_000, 999_999].map(countBefore)).toEqual([0, 1, 1, 2, 4, 4]);
+});
+
+test('shades the cells of a busy day differently, and keeps a single span visible', () => {
+  expect(computeShadePercent(20_000, 20_000) - computeShadePercent(5_000, 20_000)).toBeGreaterThan(30);
+  expect(computeShadePercent(1, 20_000)).toBeGreaterThan(10);
 });

@@ -132,6 +132,13 @@ export function buildHeatmapGrid(
   };
 }
 
+/**
+ * Returns a cell's share of the accent color. The floor keeps a single span visible. The scale is a square root,
+ * because a logarithm gives all cells of a busy day nearly the same shade.
+ */
+export const computeShadePercent = (count: number, maxCount: number): number =>
+  Math.round(14 + 76 * Math.sqrt((count - 1) / Math.max(1, maxCount - 1)));
+
 /** Returns the exclusive lower bound of a row. */
 export const getRowStartNs = ({ minExponent, bucketsPerRow }: HeatmapGrid, row: number): number =>
   2 ** (minExponent + row * bucketsPerRow);

@@ -19,6 +19,7 @@ import {
   findNeighborCell,
   getRowStartNs,
   countIncompleteColumns,
+  computeShadePercent,
 } from './heatmap-grid.ts';
 import { computeTimeTicks } from './time-ticks.ts';
 
@@ -201,9 +202,8 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
                   style={{
                     'grid-row': rowCount - cell.row,
                     'grid-column': cell.column + 1,
-                    // The scale is logarithmic, so that a single span stays visible next to thousands.
-                    '--more': `${Math.round(16 + 59 * (Math.log(cell.count) / Math.log(Math.max(2, maxCount))))}%`,
-                    '--failed': `${(100 * cell.errors) / cell.count}%`,
+                    '--more': `${computeShadePercent(cell.count, maxCount)}%`,
+                    '--failed': cell.errors / cell.count,
                   }}
                 />
               ))}
@@ -253,7 +253,7 @@ export function Heatmap({ histogram, dots, unit, label, selectedRange, onOpen, o
           {selectionDrag !== null
             ? describeArea(toArea(selectionDrag))
             : hoveredCell === undefined
-              ? 'Drag to select a range. Click a cell to open a trace.'
+              ? null
               : describeCell(hoveredCell)}
         </span>
         <span class="legend">
