@@ -1,11 +1,12 @@
 /**
  * Assigns distinct colors to the services that were active in the last hour. The assignment depends only on the set of
  * names, so every browser and every view shows the same colors. Services that appear only in older data get the colors
- * that remain, and once those run out, a hash of their name.
+ * that remain, and once those run out, a hash of their name. The browser stores their colors, which would otherwise
+ * depend on the services that a page happens to show.
  */
 import { hourMs } from '../src/common/units.ts';
 import { getJson, getTenant } from './api.ts';
-import { assignedColors, colorHooks, hashServiceName, paletteSize, storedColors } from './colors.ts';
+import { assignedColors, colorHooks, type ColorIndexes, hashServiceName, paletteSize } from './colors.ts';
 import { tokenVersion, authError } from './token.ts';
 import { proxyPath } from './proxy-path.ts';
 import type { CallRates } from './views/services/rates.ts';
@@ -19,23 +20,23 @@ const pollIntervalMs = 60_000;
  * resolved in a second pass, so that they never displace a service that has its preferred color. The
  * colors of `assigned` are kept.
  */
-export function assignColorIndexes(
-  services: Iterable<string>,
-  assigned: ReadonlyMap<string, number> = new Map(),
-): Map<string, number> {
+export function assignColorIndexes(services: Iterable<string>, assigned: ColorIndexes = new Map()): ColorIndexes {
   const indexes = new Map(assigned);
   const unusedIndexes = new Set(Array.from({ length: paletteSize }, (_, index) => index));
   for (const index of assigned.values()) unusedIndexes.delete(index);
-  const sortedServices = [...new Set(services)].filter((service) => !assigned.has(service)).sort();
-  for (const service of sortedServices) {
-    const index = hashServiceName(service) % primaryColorCount;
-    if (unusedIndexes.delete(index)) indexes.set(service, index);
+  const hashes = [...new Set(services)]
+    .sort()
+    .map(hashServiceName)
+    .filter((hash) => !assigned.has(hash));
+  for (const hash of hashes) {
+    const index = hash % primaryColorCount;
+    if (unusedIndexes.delete(index)) indexes.set(hash, index);
   }
-  for (const service of sortedServices) {
+  for (const hash of hashes) {
     const [index] = unusedIndexes;
-    if (index === undefined || indexes.has(service)) continue;
+    if (index === undefined || indexes.has(hash)) continue;
     unusedIndexes.delete(index);
-    indexes.set(service, index);
+    indexes.set(hash, index);
   }
   return indexes;
 }
@@ -43,21 +44,48 @@ export function assignColorIndexes(
 /** Stores hashes and not names, which the next user of the browser may not be allowed to read. */
 const getStorageKey = (): string => `quorate-colors${proxyPath} ${getTenant() ?? ''}`;
 
+/** Returns the assignment that any tab stored last. */
+function readStoredColors(): ColorIndexes {
+  try {
+    return new Map(JSON.parse(localStorage.getItem(getStorageKey()) ?? '[]') as [number, number][]);
+  } catch {
+    // Storage is unavailable or unreadable.
+    return assignedColors.peek();
+  }
+}
+
+/** Returns the colors of all services. An older service keeps its stored color, unless an active one has taken it. */
+export function mergeColorIndexes(
+  active: ColorIndexes,
+  stored: ColorIndexes,
+  olderServices: Iterable<string>,
+): ColorIndexes {
+  const takenIndexes = new Set(active.values());
+  const kept = [...stored].filter(([hash, index]) => !active.has(hash) && !takenIndexes.has(index));
+  return assignColorIndexes(olderServices, new Map([...active, ...kept]));
+}
+
 /** Null until the active services are known. */
-let activeIndexes: ReadonlyMap<string, number> | null = null;
+let activeIndexes: ColorIndexes | null = null;
 /** The services that views have shown without an assigned color. */
-const olderServices = new Set<string>();
+const unassignedServices = new Set<string>();
 
 function publishColors(): void {
   if (activeIndexes === null) return;
-  const indexes = assignColorIndexes(olderServices, activeIndexes);
+  const indexes = mergeColorIndexes(activeIndexes, readStoredColors(), unassignedServices);
+  const json = JSON.stringify([...indexes]);
   // Avoid redrawing every chart and row if nothing has changed.
-  if (JSON.stringify([...indexes]) !== JSON.stringify([...assignedColors.peek()])) assignedColors.value = indexes;
+  if (json !== JSON.stringify([...assignedColors.peek()])) assignedColors.value = indexes;
+  try {
+    localStorage.setItem(getStorageKey(), json);
+  } catch {
+    // Storage is unavailable.
+  }
 }
 
-function addOlderService(service: string): void {
-  if (olderServices.has(service) || olderServices.size >= 2 * paletteSize) return;
-  olderServices.add(service);
+function addUnassignedService(service: string): void {
+  if (unassignedServices.has(service) || unassignedServices.size >= 2 * paletteSize) return;
+  unassignedServices.add(service);
   queueMicrotask(publishColors);
 }
 
@@ -67,19 +95,9 @@ async function refreshColors(): Promise<boolean> {
   const rates = await getJson<CallRates>('/api/v1/services', { step: hourMs }).catch(() => null);
   if (rates === null) return false;
   const isComplete = rates.summarisedFrom == null;
-  if (!isComplete && assignedColors.peek().size + storedColors.size > 0) return false;
-  const indexes = assignColorIndexes(rates.series.map(({ name }) => name));
-  storedColors.clear();
-  activeIndexes = indexes;
+  if (!isComplete && assignedColors.peek().size > 0) return false;
+  activeIndexes = assignColorIndexes(rates.series.map(({ name }) => name));
   publishColors();
-  try {
-    localStorage.setItem(
-      getStorageKey(),
-      JSON.stringify(Array.from(indexes, ([name, index]) => [hashServiceName(name), index])),
-    );
-  } catch {
-    // Storage is unavailable.
-  }
   return isComplete;
 }
 
@@ -91,13 +109,8 @@ async function refreshWithRetries(): Promise<void> {
 }
 
 export function startColorAssignment(): void {
-  try {
-    for (const [hash, index] of JSON.parse(localStorage.getItem(getStorageKey()) ?? '[]') as [number, number][])
-      storedColors.set(hash, index);
-  } catch {
-    // Storage is unavailable or unreadable.
-  }
-  colorHooks.onUnassigned = addOlderService;
+  assignedColors.value = readStoredColors();
+  colorHooks.onUnassigned = addUnassignedService;
   tokenVersion.subscribe(() => void refreshWithRetries());
   setInterval(() => document.hidden || void refreshColors(), pollIntervalMs);
 }

@@ -1,6 +1,6 @@
 /**
  * Colors for canvases and services. Hue identifies services, and red is reserved for errors. A service has the same
- * color in every view, unless another service in the same trace already uses it.
+ * color in every view.
  */
 import { computed, signal } from '@preact/signals';
 import { settings } from './settings.ts';
@@ -16,10 +16,11 @@ const servicePalettes = {
 } as const;
 export const paletteSize = 20;
 
-/** The palette index of each active service, from color-assignment.ts. */
-export const assignedColors = signal<ReadonlyMap<string, number>>(new Map());
-/** The assignment of the previous page load, by name hash. It applies until the node has listed the services. */
-export const storedColors = new Map<number, number>();
+/** Palette indexes by the hash of a service's name. */
+export type ColorIndexes = ReadonlyMap<number, number>;
+
+/** Set by color-assignment.ts. */
+export const assignedColors = signal<ColorIndexes>(new Map());
 
 /** `onUnassigned` is called during rendering, for each service that lacks an assigned color. */
 export const colorHooks: { onUnassigned?: (service: string) => void } = {};
@@ -46,17 +47,14 @@ export function hashServiceName(service: string): number {
   return hash;
 }
 
-/**
- * Returns the service's color. `excludedColors` are avoided if possible, for example because adjacent services use
- * them.
- */
-export function getServiceColor(service: string, excludedColors: readonly string[] = []): string {
-  const colors = servicePalettes[isDark.value ? 'dark' : 'light'].split(' ');
+const getPaletteColor = (index: number): string =>
+  servicePalettes[isDark.value ? 'dark' : 'light'].split(' ')[index] as string;
+
+export function getServiceColor(service: string): string {
   const hash = hashServiceName(service);
-  if (!assignedColors.value.has(service)) colorHooks.onUnassigned?.(service);
-  const preferredIndex = assignedColors.value.get(service) ?? storedColors.get(hash) ?? hash % paletteSize;
-  const candidates = [...colors.slice(preferredIndex), ...colors.slice(0, preferredIndex)];
-  return candidates.find((color) => !excludedColors.includes(color)) ?? (candidates[0] as string);
+  const index = assignedColors.value.get(hash);
+  if (index === undefined) colorHooks.onUnassigned?.(service);
+  return getPaletteColor(index ?? hash % paletteSize);
 }
 
 /** Thin lines need more distinct hues than bars do, so this order has only one green, and the second blue comes late. */
@@ -64,9 +62,7 @@ const seriesColorIndexes = [0, 1, 2, 3, 5, 8, 10, 7, 9, 6];
 
 /** Returns the color of a chart series that is not a service. */
 export const getSeriesColor = (index: number): string =>
-  servicePalettes[isDark.value ? 'dark' : 'light'].split(' ')[
-    seriesColorIndexes[index % seriesColorIndexes.length] as number
-  ] as string;
+  getPaletteColor(seriesColorIndexes[index % seriesColorIndexes.length] as number);
 
 /** The variables from base.css that canvases use. */
 const cssVariables = [

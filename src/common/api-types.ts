@@ -15,7 +15,11 @@ export interface TraceOverview {
     readonly name: string;
     /** Omitted by nodes before version 0.4.0. */
     readonly durationNs?: string;
+    /** The path of the request, if `name` is generic, such as `GET`. */
+    readonly path?: string;
   } | null;
+  /** Stands in for a missing root. */
+  readonly longestSpan?: { readonly service: string; readonly name: string; readonly path?: string };
   /** The number of spans. `errors` is the number of failed spans. */
   readonly spans: number;
   readonly errors: number;

@@ -192,6 +192,7 @@ const rules: Readonly<Record<string, ImportRule>> = {
       'src/otlp/span-outcome.ts',
       'src/otlp/format-value.ts',
       'src/otlp/address-keys.ts',
+      'src/otlp/request-path.ts',
       'src/otlp/provenance.ts',
       'src/otlp/logs/placeholder.ts',
       'src/otlp/logs/record-joiner.ts',

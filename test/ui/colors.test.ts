@@ -2,10 +2,10 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
-import { assignColorIndexes } from '../../ui/color-assignment.ts';
+import { assignColorIndexes, mergeColorIndexes } from '../../ui/color-assignment.ts';
 import { getServiceColor, assignedColors } from '../../ui/colors.ts';
 import { updateSettings } from '../../ui/settings.ts';
-import { assignServiceColors } from '../../ui/trace/scene.ts';
+import { getServiceColors } from '../../ui/trace/scene.ts';
 import type { Trace } from '../../ui/trace/trace.ts';
 
 const serviceNames =
@@ -92,9 +92,25 @@ test.each([20, 200])('colors %i services identically, regardless of the order in
   expect(getColors(services.toReversed())).toEqual(getColors(services).toReversed());
 });
 
-test('gives the services of one trace distinct colors, even when the palette is exhausted', () => {
+test('gives a service the same color in a trace as elsewhere, even when the palette is exhausted', () => {
   getColors(Array.from({ length: 200 }, (_, index) => `service ${index}`));
   const strings = Array.from({ length: 20 }, (_, index) => `service ${9 * index}`);
   const trace: Pick<Trace, 'strings' | 'service'> = { strings, service: Uint32Array.from(strings.keys()) };
-  expect(new Set(assignServiceColors(trace as Trace)).size).toBe(20);
+  expect(getServiceColors(trace as Trace)).toEqual(strings.map(getServiceColor));
+});
+
+test('keeps the colors of older services on a page that shows other services', () => {
+  const active = assignColorIndexes(serviceNames.slice(0, 2));
+  const firstPage = mergeColorIndexes(active, new Map(), serviceNames.slice(10));
+  const secondPage = mergeColorIndexes(active, firstPage, serviceNames);
+  expect([...firstPage].slice(0, 2)).toEqual([...active]);
+  expect([...secondPage].slice(0, firstPage.size)).toEqual([...firstPage]);
+  expect(new Set(secondPage.values()).size).toBe(20);
+});
+
+test('gives active services the same colors in every browser, whatever it has stored', () => {
+  const active = assignColorIndexes(serviceNames.slice(0, 10));
+  const indexes = mergeColorIndexes(active, assignColorIndexes(serviceNames.slice(5)), serviceNames);
+  expect([...indexes].slice(0, 10)).toEqual([...active]);
+  expect(new Set(indexes.values()).size).toBe(20);
 });

@@ -4,6 +4,9 @@ import type { TraceSource } from '../trace/worker-protocol.ts';
 
 export interface SavedTrace {
   readonly id: string;
+  readonly title: string;
+  /** The entries of `assignedColors` for the services of this trace. */
+  readonly colors: readonly (readonly [hash: number, index: number])[];
   readonly source: TraceSource;
   /** URL of the node that the trace was saved from. */
   readonly from: string;

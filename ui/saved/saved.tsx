@@ -8,7 +8,7 @@ import '../search-box/search-box.css';
 import { render } from 'preact';
 import { useRef } from 'preact/hooks';
 import { replaceParameters, parseLocation, currentLocation, formatUrl, withParameters } from '../router.ts';
-import { watchTheme } from '../colors.ts';
+import { assignedColors, watchTheme } from '../colors.ts';
 import { formatTime } from '../format.ts';
 import { triggerAction, commonShortcuts, installShortcuts, traceShortcuts, useShortcuts } from '../shortcuts.ts';
 import { persistSettings, updateSettings, settings } from '../settings.ts';
@@ -21,7 +21,6 @@ import { findSpans } from '../trace/find-spans.ts';
 import { analyzeTrace } from '../trace/analyze-trace.ts';
 import { SpanColumnTable } from '../trace/span-columns.ts';
 import { TraceState } from '../trace/trace-state.ts';
-import { findMainRoot, getSpanName, noIndex } from '../trace/trace.ts';
 import { TraceViewer } from '../trace/trace-page.tsx';
 import type { SavedTrace } from './saved-trace.ts';
 
@@ -124,8 +123,8 @@ async function startViewer(): Promise<void> {
   const stream = new Blob([compressedBytes]).stream().pipeThrough(new DecompressionStream('gzip'));
   const columns = new SpanColumnTable();
   columns.addPage(new Uint8Array(await new Response(stream).arrayBuffer()));
-  const loaded = analyzeTrace(columns, savedTrace.source, true);
-  const { trace } = loaded;
+  const loaded = { ...analyzeTrace(columns, savedTrace.source, true), title: savedTrace.title };
+  assignedColors.value = new Map(savedTrace.colors);
   const state = new TraceState(savedTrace.id, {
     getDetails: async (span) => decodeSpanDetails(columns, span),
     find: async (text) => findSpans(columns, text),
@@ -133,8 +132,7 @@ async function startViewer(): Promise<void> {
     close: () => undefined,
   });
   state.setTrace(loaded);
-  const root = findMainRoot(trace);
-  document.title = `${root === noIndex ? savedTrace.id : getSpanName(trace, root)} · Quorate`;
+  document.title = `${savedTrace.title} · Quorate`;
   render(<SavedTracePage saved={savedTrace} state={state} />, document.body);
 }
 

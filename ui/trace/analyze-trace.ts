@@ -10,7 +10,7 @@ export function analyzeTrace<Source>(
   columns: SpanColumnTable,
   source: Source,
   isComplete: boolean,
-): AnalyzedTrace<Source> {
+): Omit<AnalyzedTrace<Source>, 'title'> {
   const trace = adjustClockSkew(buildTrace(columns));
   return {
     kind: 'trace',

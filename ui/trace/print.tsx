@@ -6,7 +6,7 @@ import { render } from 'preact';
 import { useEffect } from 'preact/hooks';
 import { type AxisRange, getRangeLength } from '../charts/range.ts';
 import { formatCount, pluralize } from '../format.ts';
-import { assignServiceColors, type Scene } from './scene.ts';
+import { getServiceColors, type Scene } from './scene.ts';
 import type { TraceState } from './trace-state.ts';
 import { formatCall, formatSpanDuration, getEndNs, getServiceName, type Trace } from './trace.ts';
 import { getRowSpans } from './rows.ts';
@@ -41,7 +41,7 @@ export function usePrintLayout(state: TraceState): void {
 }
 
 function PrintedRows({ trace, rows, range }: Pick<Scene, 'trace' | 'rows' | 'range'>) {
-  const colors = assignServiceColors(trace);
+  const colors = getServiceColors(trace);
   return (
     <>
       {rows.span.slice(0, maxPrintedRows).map((span, row) => {

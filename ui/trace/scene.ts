@@ -23,10 +23,10 @@ export interface Scene {
   readonly palette: Palette;
 }
 
-/** Assigns a distinct color to each service. The result is a sparse array indexed by string ID. */
-export function assignServiceColors({ strings, service }: Trace): string[] {
+/** Returns the color of each service, as a sparse array indexed by string ID. */
+export function getServiceColors({ strings, service }: Trace): string[] {
   const colors: string[] = [];
-  for (const serviceId of new Set(service)) colors[serviceId] = getServiceColor(strings[serviceId] ?? '', colors);
+  for (const serviceId of new Set(service)) colors[serviceId] = getServiceColor(strings[serviceId] ?? '');
   return colors;
 }
 

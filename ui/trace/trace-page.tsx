@@ -14,7 +14,7 @@ import type { AnalyzedTrace } from './worker-protocol.ts';
 import { usePrintLayout } from './print.tsx';
 import { type VisualizationProps, WaterfallView } from './waterfall-view.tsx';
 import type { SpanFilter, TraceState } from './trace-state.ts';
-import { findMainRoot, getSpanName, noIndex } from './trace.ts';
+import { noIndex } from './trace.ts';
 import { summarizeFailure } from './failure-cause.ts';
 import { formatTraceDuration, summarizeBottleneck, summarizeCompleteness } from './trace-summary.ts';
 import { nsPerMs } from '../../src/common/units.ts';
@@ -92,7 +92,6 @@ function TraceHeader({ loaded, state, actions, liveFeatures }: TraceHeaderProps)
   const bottleneck = useMemo(() => summarizeBottleneck(trace, loaded.path), [loaded]);
   const completeness = summarizeCompleteness(trace, source, isComplete, settings.value.zone);
   const errorCount = useMemo(() => countFlags(trace.isError), [trace]);
-  const root = findMainRoot(trace);
   const run = state.run.value;
   const mode = getViewMode();
   const eventCount = trace.eventLevel.length;
@@ -107,7 +106,7 @@ function TraceHeader({ loaded, state, actions, liveFeatures }: TraceHeaderProps)
     <header class="trace-head">
       <div class="trace-title">
         <h1>
-          <bdi>{root === noIndex ? 'Trace without spans' : getSpanName(trace, root)}</bdi>
+          <bdi>{loaded.title}</bdi>
         </h1>
         {actions}
       </div>

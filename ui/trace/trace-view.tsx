@@ -2,12 +2,14 @@
 import { useEffect, useMemo } from 'preact/hooks';
 import { replaceParameters, navigate, type ViewProps } from '../router.ts';
 import { useSearchBox } from '../search-box/search-box.tsx';
+import { defaultSettings, settings } from '../settings.ts';
 import { triggerAction } from '../shortcuts.ts';
 import { ErrorMessage } from '../shared/error-message.tsx';
 import { lazy } from '../shared/lazy.tsx';
 import { TraceActions } from './trace-actions.tsx';
 import type { LiveFeatures } from './live-features.ts';
 import { MinimapView } from './minimap-view.tsx';
+import { estimateNamesWidthPx } from './names-width.ts';
 import { TraceReader } from './trace-reader.ts';
 import { TraceState } from './trace-state.ts';
 import { buildConversationLink } from './agents/story-link.ts';
@@ -44,8 +46,11 @@ export function TraceView({ path }: ViewProps) {
   const error = state.error.value;
   const errorMessage = error === null ? null : <ErrorMessage error={error} retry={() => location.reload()} />;
   if (loaded === null) return <div class="page">{errorMessage ?? <p class="quiet appears">Loading trace…</p>}</div>;
+  // The name column fits the names, unless the user has resized it.
+  const isFitted = settings.value.namesWidth === defaultSettings.namesWidth;
+  const fittedWidth = isFitted ? `min(${estimateNamesWidthPx(loaded.trace)}px, 45%)` : '0px';
   return (
-    <>
+    <div style={{ display: 'contents', '--fitted-names': fittedWidth }}>
       {errorMessage}
       <TraceViewer
         state={state}
@@ -56,6 +61,6 @@ export function TraceView({ path }: ViewProps) {
         liveFeatures={liveFeatures}
         onLeave={() => navigate('/ui/')}
       />
-    </>
+    </div>
   );
 }

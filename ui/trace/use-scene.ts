@@ -1,7 +1,7 @@
 /** A hook that derives the current scene from the trace state. */
 import { useMemo } from 'preact/hooks';
 import { assignedColors, palette } from '../colors.ts';
-import { assignServiceColors, type Scene } from './scene.ts';
+import { getServiceColors, type Scene } from './scene.ts';
 import type { TraceState } from './trace-state.ts';
 
 /** Returns null until the trace has loaded. */
@@ -11,7 +11,7 @@ export function useScene(state: TraceState): Scene | null {
   const themePalette = palette.value;
   const trace = loaded?.trace;
   const colors = useMemo(
-    () => (trace === undefined ? [] : assignServiceColors(trace)),
+    () => (trace === undefined ? [] : getServiceColors(trace)),
     [trace, themePalette, assignedColors.value],
   );
   if (loaded === null || rows === null) return null;

@@ -41,7 +41,10 @@ export function WaterfallView({ state, onLeave, Minimap }: VisualizationProps) {
   usePointer({ ...refs, minimap }, state, ({ clientY }) => waterfall.current?.findRow(clientY) ?? noIndex);
   useTraceShortcuts(state, { onLeave, getRowsPerPage: () => waterfall.current?.rowsPerPage ?? 1 });
   return (
-    <div class="waterfall" style={{ '--names': `min(${settings.value.namesWidth}px, 60%)` }}>
+    <div
+      class="waterfall"
+      style={{ '--names': `min(max(${settings.value.namesWidth}px, var(--fitted-names, 0px)), 60%)` }}
+    >
       <ResizeHandle
         class="splitter"
         label="Resize name column"

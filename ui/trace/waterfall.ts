@@ -241,7 +241,15 @@ function drawRow(ctx: CanvasRenderingContext2D, scene: Scene, row: number, { top
   if (hasMarkers) drawEventMarkers(ctx, scene, row, { top, width, scale });
 }
 
-/** Draws a diamond for each event, and a larger triangle for each exception. Important events are drawn on top. */
+/** Returns the markers to draw. Of two that would overlap, the more important one remains. */
+export function selectMarkers(levelByX: ReadonlyMap<number, number>): [x: number, level: number][] {
+  const markers: [number, number][] = [];
+  for (const marker of [...levelByX].sort((a, b) => b[1] - a[1]))
+    if (markers.every(([x]) => Math.abs(x - marker[0]) > 2 * markerMarginPx)) markers.push(marker);
+  return markers;
+}
+
+/** Draws a diamond for each event, and a larger triangle for each exception. */
 function drawEventMarkers(
   ctx: CanvasRenderingContext2D,
   { trace, rows, range, palette }: Scene,
@@ -264,7 +272,7 @@ function drawEventMarkers(
   ctx.strokeStyle = palette.raised;
   ctx.lineWidth = 3;
   ctx.lineJoin = 'round';
-  for (const [x, level] of [...levelByX].sort((a, b) => a[1] - b[1])) {
+  for (const [x, level] of selectMarkers(levelByX)) {
     const shape = level === eventLevels.exception ? 'l7 13h-14z' : 'l4 4-4 4-4-4z';
     const marker = new Path2D(`M${x} ${top + 1}${shape}`);
     ctx.fillStyle = [palette.text, palette.warn][level] ?? palette.error;

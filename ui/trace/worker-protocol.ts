@@ -51,6 +51,7 @@ export type WorkerRequest =
 
 export interface AnalyzedTrace<Source = TraceSource> {
   readonly kind: 'trace';
+  readonly title: string;
   readonly trace: Trace;
   readonly path: CriticalPath;
   /** Null if no span failed. */

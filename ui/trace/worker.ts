@@ -12,6 +12,7 @@ import { decodeSpanDetails } from './span-details.ts';
 import { findSpans } from './find-spans.ts';
 import type { WorkerQuery, WorkerRequest, WorkerResponse, WorkerResults, TraceResponses } from './worker-protocol.ts';
 import { analyzeTrace } from './analyze-trace.ts';
+import { getTraceTitle } from './trace-title.ts';
 import { SpanColumnTable } from './span-columns.ts';
 
 interface WorkerGlobal {
@@ -103,7 +104,8 @@ async function fetchPage(pagePath: string): Promise<FetchedPage> {
 }
 
 function postTrace(source: TraceResponses, isComplete: boolean): void {
-  const loaded = analyzeTrace(columns, source, isComplete);
+  const analysis = analyzeTrace(columns, source, isComplete);
+  const loaded = { ...analysis, title: getTraceTitle(analysis.trace, columns) };
   const fields: unknown[] = Object.values({ ...loaded.trace, ...loaded.path });
   const buffers = fields.flatMap((value) => (ArrayBuffer.isView(value) ? [value.buffer as ArrayBuffer] : []));
   workerGlobal.postMessage(loaded, buffers);

@@ -137,12 +137,13 @@ const toRankedTrace = (summary: RankedSummary): RankedTrace => ({
 });
 
 export function toTraceOverview(summary: TraceSummary): TraceOverview {
-  const { traceId, startNs, durationNs, root, spans, errors, services } = summary;
+  const { traceId, startNs, durationNs, root, longestSpan, spans, errors, services } = summary;
   return {
     traceId,
     startNs: String(startNs),
     durationNs: String(durationNs),
     root: root && { ...root, durationNs: String(root.durationNs) },
+    ...(longestSpan === undefined ? {} : { longestSpan }),
     spans,
     errors,
     services: services.map((service) => [service.name, String(service.startNs), String(service.durationNs)]),

@@ -1,8 +1,10 @@
 /** Evaluates a query on a whole trace, and summarizes the trace: its services, duration and errors. */
 import { statusCode } from '../../otlp/constants.ts';
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
+import { findRequestPath, requestPathKeys } from '../../otlp/request-path.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
+import { AttributeReader } from '../aggregate/attribute-reader.ts';
 import { listConjuncts, type TraceCondition } from '../language/query.ts';
 import { isPlaceholderTest, toRecordCondition } from '../language/record-condition.ts';
 import type { SpanSlice } from '../scan/span-slice.ts';
@@ -21,6 +23,8 @@ export interface TraceSummary {
   readonly durationNs: bigint;
   /** The earliest span without a parent, or null if there is none. */
   readonly root: RootSummary | null;
+  /** The longest span, which stands in for a missing root. Absent if the trace has a root, or no spans. */
+  readonly longestSpan?: Omit<RootSummary, 'durationNs'>;
   /** 0 if the trace has only log records. */
   readonly spans: number;
   /** The number of spans with status error. */
@@ -33,6 +37,8 @@ export interface RootSummary {
   readonly service: string;
   readonly name: string;
   readonly durationNs: bigint;
+  /** The path of the request, if `name` is generic, such as `GET`. */
+  readonly path?: string;
 }
 
 export interface ServiceSummary {
@@ -68,6 +74,19 @@ interface ServiceTotals extends Interval {
   errors: number;
 }
 
+/** A span whose name and attributes are decoded only if its trace is summarized. */
+interface SpanReference {
+  readonly service: string;
+  readonly bytes: Uint8Array;
+  readonly start: number;
+  readonly end: number;
+  readonly spanIdOffset: number;
+  readonly startNs: bigint;
+  readonly durationNs: bigint;
+}
+
+const pathReaders = new Map(requestPathKeys.map((key) => [key, new AttributeReader(key)]));
+
 const spansPerYield = 32;
 /** The rank of conditions that have no rank of their own (see ranking.ts). It is higher than any timestamp. */
 const unrankedNs = 1n << 64n;
@@ -85,7 +104,9 @@ export class TraceMatcher {
   /** The interval of the placeholders for missing spans. It is used only if the trace has log records but no spans. */
   #placeholderInterval: Interval | null = null;
   #services = new Map<string, ServiceTotals>();
-  #root: (RootSummary & { readonly startNs: bigint }) | null = null;
+  #root: SpanReference | null = null;
+  /** Not maintained once a root is known. */
+  #longestSpan: SpanReference | null = null;
 
   /** `condition` must come from `ensureRanked`. Throws a PatternError if it has an invalid pattern. */
   constructor(condition: TraceCondition, time: TimeRangeNs) {
@@ -121,6 +142,7 @@ export class TraceMatcher {
     this.#placeholderInterval = null;
     this.#services = new Map();
     this.#root = null;
+    this.#longestSpan = null;
     for (const leaf of this.#leaves.values()) leaf.newestNs = null;
   }
 
@@ -164,13 +186,13 @@ export class TraceMatcher {
     this.#errorCount += errorCount;
     this.#interval = extendInterval(this.#interval, startNs, endNs);
     this.#addToService(service, startNs, endNs, errorCount);
-    if (fields.isRoot(bytes) && (this.#root === null || startNs < this.#root.startNs))
-      this.#root = {
-        service,
-        name: decodeSpanName(bytes, fields),
-        durationNs: endNs > startNs && startNs !== 0n ? endNs - startNs : 0n,
-        startNs,
-      };
+    const isRoot = fields.isRoot(bytes);
+    if (this.#root !== null && (!isRoot || startNs >= this.#root.startNs)) return;
+    const durationNs = endNs > startNs && startNs !== 0n ? endNs - startNs : 0n;
+    const { start, end, spanIdOffset } = fields;
+    const span = { service, bytes, start, end, spanIdOffset, startNs, durationNs };
+    if (isRoot) this.#root = span;
+    else if (this.#longestSpan === null || isLonger(span, this.#longestSpan)) this.#longestSpan = span;
   }
 
   #addToService(name: string, startNs: bigint, endNs: bigint, errorCount: number): void {
@@ -235,7 +257,6 @@ export class TraceMatcher {
   /** The trace must have at least one span or placeholder. */
   summarize(traceId: string): TraceSummary {
     const { startNs, endNs } = (this.#interval ?? this.#placeholderInterval) as Interval;
-    const root = this.#root;
     const services = [...this.#services].map(([name, service]) => ({
       name,
       startNs: service.startNs,
@@ -247,13 +268,35 @@ export class TraceMatcher {
       traceId,
       startNs,
       durationNs: endNs - startNs,
-      root: root && { service: root.service, name: root.name, durationNs: root.durationNs },
+      ...this.#summarizeRoot(),
       spans: this.#spanCount,
       errors: this.#errorCount,
       services: services.toSorted((a, b) => (a.startNs < b.startNs ? -1 : a.startNs > b.startNs ? 1 : 0)),
     };
   }
+
+  #summarizeRoot(): Pick<TraceSummary, 'root' | 'longestSpan'> {
+    const span = this.#root ?? this.#longestSpan;
+    if (span === null) return { root: null };
+    const { service, bytes, start, end, durationNs } = span;
+    const fields = this.#fields;
+    fields.read(bytes, start, end);
+    const name = decodeSpanName(bytes, fields);
+    const path = findRequestPath(name, (key) => pathReaders.get(key)?.readOwn(bytes, fields)?.[0]);
+    const label = { service, name, ...(path === null ? {} : { path }) };
+    return this.#root === null ? { root: null, longestSpan: label } : { root: { ...label, durationNs } };
+  }
 }
+
+/** Ties go to the earlier span, and then to the lower ID, so that the result does not depend on the order of spans. */
+function isLonger(a: SpanReference, b: SpanReference): boolean {
+  if (a.durationNs !== b.durationNs) return a.durationNs > b.durationNs;
+  if (a.startNs !== b.startNs) return a.startNs < b.startNs;
+  return Buffer.compare(getSpanId(a), getSpanId(b)) < 0;
+}
+
+const getSpanId = ({ bytes, spanIdOffset }: SpanReference): Uint8Array =>
+  bytes.subarray(spanIdOffset, spanIdOffset + 8);
 
 /**
  * A search may reach a span only at the time of one of its log records. If the span matches because of its records, its

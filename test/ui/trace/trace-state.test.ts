@@ -30,7 +30,7 @@ function open(...spans: readonly SpanSpec[]): void {
     getAgentRun: async () => null,
     close: () => undefined,
   });
-  state.setTrace(analyzeTrace(createColumns(spans), source, true));
+  state.setTrace({ ...analyzeTrace(createColumns(spans), source, true), title: '' });
 }
 
 /** Returns the span rows, without gap rows. The selected row is prefixed with an asterisk. */

@@ -1,8 +1,9 @@
-/** Tests scroll anchoring in the waterfall when rows are added or removed. */
+/** Tests the waterfall's scroll anchoring and event markers. */
 import { expect, test } from 'vitest';
+import { eventLevels } from '../../../ui/trace/events/event-columns.ts';
 import { type TraceRows, pickRows } from '../../../ui/trace/rows.ts';
 import { rowHeightPx } from '../../../ui/trace/scene.ts';
-import { computeAnchoredScrollTop } from '../../../ui/trace/waterfall.ts';
+import { computeAnchoredScrollTop, selectMarkers } from '../../../ui/trace/waterfall.ts';
 
 test('keeps the topmost visible row in place', () => {
   const span = Array.from({ length: 100 }, (_, row) => row);
@@ -21,4 +22,10 @@ test('keeps the topmost visible row in place', () => {
   // Row 51 was removed, so the view anchors on row 52, which was one row lower.
   expect(computeAnchoredScrollTop(all, even, 51 * rowHeightPx)).toBe(25 * rowHeightPx);
   expect(computeAnchoredScrollTop(all, pickRows(all, [0, 1]), 50 * rowHeightPx)).toBe(0);
+});
+
+test('draws only the most important of overlapping event markers', () => {
+  const { info, exception } = eventLevels;
+  const levelByX = new Map<number, number>().set(95, info).set(100, exception).set(106, exception).set(130, info);
+  expect(selectMarkers(levelByX).map(([x]) => x)).toEqual([100, 130]);
 });

@@ -11,6 +11,7 @@ import { formatClock, formatInterval, toMs, truncateMiddle } from '../../format.
 import { getServerTimeMs } from '../../server-clock.ts';
 import { settings } from '../../settings.ts';
 import { useRequest } from '../../shared/use-request.ts';
+import { getTraceLabel } from '../traces/trace-label.ts';
 import { TraceCaveats, useCollapsedRows } from './alert-rows.tsx';
 
 type SearchPage = ApiResponse<'searchTraces'>;
@@ -73,7 +74,7 @@ export function FiredTraces({ traces, tenant, target }: FiredTracesProps) {
 
 function TraceDescription({ trace }: { readonly trace: FoundTrace | undefined }) {
   if (trace === undefined) return null;
-  const span = trace.root ?? trace.matching?.[0];
+  const span = getTraceLabel(trace) ?? trace.matching?.[0];
   const ageMs = Math.max(0, getServerTimeMs() - toMs(trace.startNs));
   return (
     <>

@@ -3,7 +3,7 @@ import '../../trace/trace.css';
 import { useEffect, useMemo } from 'preact/hooks';
 import { navigate, formatUrl } from '../../router.ts';
 import { palette } from '../../colors.ts';
-import { assignServiceColors, rowHeightPx } from '../../trace/scene.ts';
+import { getServiceColors, rowHeightPx } from '../../trace/scene.ts';
 import { noIndex, getSpanId } from '../../trace/trace.ts';
 import { useWaterfall } from '../../trace/use-waterfall.ts';
 import type { BreakdownLine, ComparedTrace } from './latency-breakdown.ts';
@@ -47,7 +47,7 @@ function ContextWaterfall({ letter, id, span, context, extentNs }: ContextWaterf
   const themePalette = palette.value;
   useEffect(() => {
     const range = { from: -extentNs * 0.01, to: extentNs * 1.12 };
-    const colors = assignServiceColors(trace);
+    const colors = getServiceColors(trace);
     waterfall.current?.show({ trace, path, rows, range, cursor, matches: null, colors, palette: themePalette });
     if (cursor !== noIndex) waterfall.current?.revealRow(cursor);
   }, [context, extentNs, themePalette]);

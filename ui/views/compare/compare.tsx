@@ -120,7 +120,7 @@ function Comparison({ ids, a, b, children }: ComparisonProps) {
         <TraceCard letter="B" id={ids[1]} side={b} />
       </div>
       {children}
-      <Card title="Self time on the critical path" description="Select a row to see the call in both traces." isFlush>
+      <Card title="Self time on the critical path" isFlush>
         <table class="table breakdown">
           <thead>
             <tr>

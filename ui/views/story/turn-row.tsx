@@ -6,6 +6,7 @@ import { pluralize, formatCount, formatDollars, formatDuration } from '../../for
 import { Markdown } from '../../trace/agents/markdown.tsx';
 import { describeRewrite, formatTokenStats } from '../../trace/agents/run-summary.ts';
 import { getRootDurationNs } from '../traces/trace-duration.ts';
+import { getTraceLabel } from '../traces/trace-label.ts';
 import { TurnTime } from '../usage/turn-time.tsx';
 import { isTurn, summarizeTurn, type StoryTrace } from './turn-summary.ts';
 
@@ -29,7 +30,8 @@ interface TurnRowProps {
 }
 
 export function TurnRow({ trace, turn, cost, isCurrent }: TurnRowProps) {
-  const { startNs, root, errors: errorCount, spans: spanCount, tokens } = trace;
+  const { startNs, errors: errorCount, spans: spanCount, tokens } = trace;
+  const label = getTraceLabel(trace);
   const stats = [
     formatDuration(getRootDurationNs(trace)),
     ...(tokens.read + tokens.written === 0 ? [pluralize(spanCount, 'span')] : formatTokenStats(tokens)),
@@ -43,9 +45,9 @@ export function TurnRow({ trace, turn, cost, isCurrent }: TurnRowProps) {
             <bdi>
               {isTurn(trace)
                 ? `Turn ${turn}`
-                : root === null
+                : label === null
                   ? 'Trace without a root span'
-                  : `${root.service} ${root.name}`}
+                  : `${label.service} ${label.name}`}
             </bdi>
           </a>
         </h2>

@@ -6,18 +6,20 @@ import { summarizeFailure } from '../../trace/failure-cause.ts';
 import { summarizeBottleneck } from '../../trace/trace-summary.ts';
 import { useTrace } from '../../trace/use-trace.ts';
 import { getRootDurationNs } from './trace-duration.ts';
+import { getTraceLabel } from './trace-label.ts';
 
 /** Avoids requests while the user steps quickly through the list. */
 const previewDelayMs = 150;
 
 export function TracePreview({ trace }: { readonly trace: TraceOverview }) {
-  const { traceId, startNs, durationNs, root, spans: spanCount, errors: errorCount, services } = trace;
+  const { traceId, startNs, durationNs, spans: spanCount, errors: errorCount, services } = trace;
   const { loaded, error } = useTrace(traceId, { delayMs: previewDelayMs });
+  const label = getTraceLabel(trace);
   const totalNs = Math.max(1, Number(durationNs));
   return (
     <aside class="card preview" aria-label="Preview">
       <h2>
-        <bdi>{root === null ? traceId : `${root.service} ${root.name}`}</bdi>
+        <bdi>{label === null ? traceId : `${label.service} ${label.name}`}</bdi>
       </h2>
       <p class="quiet">
         {formatDuration(getRootDurationNs(trace))}, {pluralize(spanCount, 'span')},{' '}
@@ -42,9 +44,6 @@ export function TracePreview({ trace }: { readonly trace: TraceOverview }) {
           </li>
         ))}
       </ul>
-      <p class="quiet">
-        <kbd>Enter</kbd> Open <kbd>x</kbd> Mark <kbd>Space</kbd> Close
-      </p>
     </aside>
   );
 }

@@ -5,6 +5,7 @@ import { formatCount, formatDuration, formatTime, toMs, type TimeZone } from '..
 import { Legend } from '../../shared/legend.tsx';
 import { settings } from '../../settings.ts';
 import { getRootDurationNs } from './trace-duration.ts';
+import { getTraceLabel } from './trace-label.ts';
 import { getServerTimeMs } from '../../server-clock.ts';
 
 /**
@@ -124,17 +125,19 @@ export function TraceRow({ trace, getBarWidth, isCurrent, isMarked, latencyRank,
   const { traceId, startNs, durationNs, root, spans: spanCount, errors: errorCount, services } = trace;
   const { zone } = settings.value;
   const totalNs = Math.max(1, Number(durationNs));
+  const label = getTraceLabel(trace);
   return (
     <li class={isMarked ? 'marked' : ''} aria-current={isCurrent || undefined}>
       <a href={`/ui/trace/${traceId}`}>
         <StartTime startNs={startNs} zone={zone} />
-        {root === null ? (
+        {label === null ? (
           <span class="origin quiet truncate">{spanCount === 0 ? 'Log records only' : 'No root span'}</span>
         ) : (
-          <ServiceCell service={root.service} />
+          <ServiceCell service={label.service} />
         )}{' '}
         <span class="what truncate">
-          <bdi>{root?.name ?? traceId.slice(0, 8)}</bdi>
+          <bdi>{label?.name ?? traceId.slice(0, 8)}</bdi>
+          {root === null && label !== null ? <span class="badge">No root span</span> : null}
           {trace.archived === true ? <span class="badge">Archived</span> : null}
           {trace.turn?.asked == null ? null : (
             <span class="quiet">

@@ -6,6 +6,11 @@ import { gapFields } from './gap-fields.ts';
 
 const columns = [z.record(string, strings).optional(), 'The values of each attribute in `columns`.'] as const;
 
+const requestPath = [
+  string.optional(),
+  'The route or URL path, if `name` is only an HTTP method or `ingress`.',
+] as const;
+
 export const traceSummary = schemaFor<TraceOverview>()(
   object({
     traceId: [hexId, 'The trace ID.'],
@@ -16,8 +21,17 @@ export const traceSummary = schemaFor<TraceOverview>()(
         service: [string, 'The service of the root span.'],
         name: [string, 'The name of the root span.'],
         durationNs: [nanoseconds.optional(), 'The duration of the root span. Releases before 0.4.0 omit it.'],
+        path: requestPath,
       }).nullable(),
       'The earliest span without a parent, or null if there is none.',
+    ],
+    longestSpan: [
+      object({
+        service: [string, 'The service of the span.'],
+        name: [string, 'The name of the span.'],
+        path: requestPath,
+      }).optional(),
+      'The longest span, if `root` is null and the trace has spans.',
     ],
     spans: [integer, 'The number of spans.'],
     errors: [integer, 'The number of failed spans.'],
