@@ -4,7 +4,7 @@ import type { ComponentType } from 'preact';
 import type { ViewProps } from './router.ts';
 import { hasAgents } from './agent-detection.ts';
 import { lazy } from './shared/lazy.tsx';
-import { TracesView } from './views/traces/traces.tsx';
+import { TracesRoute } from './views/traces/traces-route.tsx';
 
 export interface UiRoute {
   readonly path: string;
@@ -13,6 +13,8 @@ export interface UiRoute {
   readonly navLabel?: string;
   /** The digit that opens the route. It is independent of the position, so that a new page does not change it. */
   readonly shortcut?: string;
+  /** Whether the link moves into a menu on a phone. */
+  readonly isSecondary?: boolean;
   /** Whether the top bar shows the route. Defaults to always. */
   readonly isVisible?: ReadonlySignal<boolean>;
   /** How the route's URL holds a time range, if it has one: as a search does, or as in shared/period.ts. */
@@ -23,7 +25,7 @@ export interface UiRoute {
 const ServiceView = lazy(async () => (await import('./views/services/service.tsx')).ServiceView);
 
 export const uiRoutes: readonly UiRoute[] = [
-  { path: '/ui/', title: 'Traces', navLabel: 'Traces', shortcut: '1', period: 'search', view: TracesView },
+  { path: '/ui/', title: 'Traces', navLabel: 'Traces', shortcut: '1', period: 'search', view: TracesRoute },
   {
     path: '/ui/explore',
     title: 'Explore',
@@ -67,6 +69,7 @@ export const uiRoutes: readonly UiRoute[] = [
     title: 'Live tail',
     navLabel: 'Tail',
     shortcut: '4',
+    isSecondary: true,
     view: lazy(async () => (await import('./views/tail/tail.tsx')).TailView),
   },
   {
@@ -81,6 +84,7 @@ export const uiRoutes: readonly UiRoute[] = [
     title: 'Cluster',
     navLabel: 'Cluster',
     shortcut: '5',
+    isSecondary: true,
     view: lazy(async () => (await import('./views/cluster/cluster.tsx')).ClusterView),
   },
   {
@@ -88,6 +92,7 @@ export const uiRoutes: readonly UiRoute[] = [
     title: 'AI agents',
     navLabel: 'AI agents',
     shortcut: '6',
+    isSecondary: true,
     period: 'statistics',
     isVisible: hasAgents,
     view: lazy(async () => (await import('./views/usage/agents.tsx')).AgentsView),

@@ -35,7 +35,10 @@ test('lists a firing rule, and drafts a rule from its search that finds the same
   const page = await browser.open(`${node.url}/ui/alerts`, 'light');
   await page.getByRole('link', { name: traceId }).waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
+  // A line never ends between a negation and its group.
+  await page.locator('.query-term', { hasText: /^!\{/ }).waitFor();
   await page.getByRole('link', { name: 'Search traces' }).click();
+  await page.getByText('Actions', { exact: true }).click();
   await page.getByRole('button', { name: 'Create alert rule' }).click();
   const dialog = page.getByRole('dialog', { name: 'Create alert rule' });
   await dialog.getByLabel('Wait for late spans').fill('soon');

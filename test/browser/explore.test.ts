@@ -58,7 +58,7 @@ test('navigates from a span attribute to the slowest tenant, and from a group to
   expect(await findAccessibilityViolations(page)).toEqual([]);
   // The generated query must escape the quotes in this tenant's name.
   await rows.filter({ hasText: 'a "b"' }).getByRole('link').first().click();
-  await page.getByText(/^12 traces in the last hour/).waitFor();
+  await page.getByRole('heading', { name: /^12 traces/ }).waitFor();
 });
 
 /** Moves the pointer to a position in the first chart, given as fractions from its top left corner. */
@@ -186,9 +186,9 @@ test('saves a chart, downloads its series, and keeps its time range on other pag
   for (const name of ['Services', 'Cluster', 'Explore'])
     await page.getByRole('navigation', { name: 'Main' }).getByText(name).click();
   expect(getParameters(page)).toEqual({ from, to });
-  await page.getByText('Custom', { exact: true }).click();
+  await page.locator('summary', { hasText: / to \d/ }).click();
   await page.getByRole('button', { name: 'Last month' }).click();
-  await page.getByRole('heading', { name: /last month \(.+\)$/ }).waitFor();
+  await page.locator('summary', { hasText: 'Last month' }).waitFor();
   await page.reload();
   await page.getByText('Saved', { exact: true }).click();
   await page.getByRole('button', { name: 'Offers', exact: true }).click();

@@ -36,7 +36,7 @@ test("runs a team's search, counts all of its traces, and links to the team's lo
   await page.getByRole('button', { name: 'Shop calls' }).waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
   await page.getByRole('button', { name: 'Shop calls' }).click();
-  await page.getByRole('heading', { name: /^70 traces.*140 spans/ }).waitFor();
+  await page.getByRole('heading', { name: /^70 traces/ }).waitFor();
   await page.getByText('Columns', { exact: true }).click();
   await page.keyboard.type('payment.cents\n');
   await page.getByRole('button', { name: 'Remove payment.cents' }).waitFor();
@@ -52,8 +52,8 @@ test("shows recent calls although the browser's clock is slow, whatever the serv
   for (const name of unusualNames) {
     await page.goto(`${node.url}/ui/service?name=${name}`);
     await expect
-      .poll(() => page.locator('h1').textContent(), { timeout: 30_000 })
-      .toMatch(/handled (at least )?1 call/);
+      .poll(() => page.locator('.page-header').textContent(), { timeout: 30_000 })
+      .toMatch(/Handled (at least )?1 call/);
   }
   await page.close();
 });

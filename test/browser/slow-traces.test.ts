@@ -51,6 +51,7 @@ test('sorts by duration across all matching traces, not only the newest page', a
   const page = await browser.open(`${node.url}/ui/`);
   const rows = page.getByRole('listitem');
   await rows.nth(49).waitFor();
+  await page.getByText('Newest', { exact: true }).click();
   await page.getByRole('button', { name: 'Longest' }).click();
   await page.getByText('Showing the 50 longest traces.').waitFor();
   expect(await rows.filter({ hasText: 'Report' }).count()).toBe(40);

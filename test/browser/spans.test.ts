@@ -83,15 +83,16 @@ afterAll(async () => {
 
 test('lists individual spans with custom columns, a CSV download and a shareable URL', async () => {
   const page = await browser.open(`${node.url}/ui/?q=operation:Pay`);
-  await page.getByText('30 traces in the last hour').waitFor();
+  await page.getByRole('heading', { name: /^30 traces/ }).waitFor();
   await page.keyboard.press('s');
-  await page.getByText('30 matching spans in the last hour, 6 failed.').waitFor();
+  await page.getByText('30 matching spans, 6 failed').waitFor();
   expect(page.url()).toContain('as=spans');
   await page.getByText('Columns', { exact: true }).click();
   await page.getByLabel('Attribute', { exact: true }).fill('card');
   await page.keyboard.press('Enter');
   await page.waitForURL(/columns=card/);
   // The menu closes on a click elsewhere.
+  await page.getByText('Newest', { exact: true }).click();
   await page.getByRole('button', { name: 'Longest' }).click();
   expect(await page.getByLabel('Attribute', { exact: true }).isVisible()).toBe(false);
   const rows = page.getByRole('list', { name: 'Spans, longest first' }).getByRole('listitem');
@@ -101,7 +102,7 @@ test('lists individual spans with custom columns, a CSV download and a shareable
   await page.getByText('Saved', { exact: true }).click();
   await page.keyboard.press('Escape');
   expect(await page.getByText('Save search').isVisible()).toBe(false);
-  await page.getByText('Download', { exact: true }).click();
+  await page.getByText('Actions', { exact: true }).click();
   const [file] = await Promise.all([
     page.waitForEvent('download'),
     page.getByRole('button', { name: 'as CSV' }).click(),
@@ -110,7 +111,7 @@ test('lists individual spans with custom columns, a CSV download and a shareable
   expect(lines).toHaveLength(31);
   // An export is in order of time, whatever the order of the list.
   expect(lines.at(-1)).toMatch(new RegExp(`,shop,Pay,39,false,${'b'.repeat(16)},0{30}30,card29$`));
-  await page.getByText('Download', { exact: true }).click();
+  await page.getByText('Actions', { exact: true }).click();
   const [sheet] = await Promise.all([
     page.waitForEvent('download'),
     page.getByRole('button', { name: 'for Excel' }).click(),

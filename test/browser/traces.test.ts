@@ -39,7 +39,7 @@ afterAll(() => tearDown(browser, node));
 
 test('opens the newest trace of a chart cell on click', async () => {
   const page = await browser.open(`${node.url}/ui/`);
-  await page.getByText('85 traces in the last hour, 1 failed').waitFor();
+  await page.getByRole('heading', { name: /^85 traces, 1 failed/ }).waitFor();
   await page.getByRole('gridcell', { name: '1.07 s to 2.15 s: 1 trace, 1 failed' }).click();
   await page.getByRole('heading', { name: 'Pay 1500' }).waitFor();
 });
@@ -47,7 +47,7 @@ test('opens the newest trace of a chart cell on click', async () => {
 test('links the failure count to the failed traces', async () => {
   const page = await browser.open(`${node.url}/ui/`);
   await page.getByRole('button', { name: 'Show only failed' }).click();
-  await page.getByText('1 trace in the last hour, 1 failed').waitFor();
+  await page.getByRole('heading', { name: /^1 trace, 1 failed/ }).waitFor();
   await expect.poll(() => page.getByRole('listitem').count()).toBe(1);
 });
 
@@ -89,7 +89,7 @@ test.each(['mouse', 'keyboard'])('filters the list to a chart area selected by %
 
 test('accepts a custom time range, and restores the previous one on Back', async () => {
   const page = await browser.open(`${node.url}/ui/`);
-  await page.getByText('85 traces in the last hour').waitFor();
+  await page.getByRole('heading', { name: /^85 traces/ }).waitFor();
   await page.getByText('Custom', { exact: true }).click();
   await page.getByLabel('From', { exact: true }).fill('2026-01-05T05:00');
   // Typed input survives a refresh of the results.
@@ -103,14 +103,14 @@ test('accepts a custom time range, and restores the previous one on Back', async
   const { searchParams } = new URL(page.url());
   expect(BigInt(searchParams.get('to') ?? '') - BigInt(searchParams.get('from') ?? '')).toBe(5_400_000_000_000n);
   await page.goBack();
-  await page.getByText('85 traces in the last hour').waitFor();
+  await page.getByRole('heading', { name: /^85 traces/ }).waitFor();
 });
 
 test('reaches every trace in the list by keyboard', async () => {
   const page = await browser.open(`${node.url}/ui/`);
   const rows = page.getByRole('listitem');
   await rows.nth(49).waitFor();
-  await page.getByRole('button', { name: 'Newest' }).click();
+  await page.getByRole('button', { name: 'Traces', exact: true }).click();
   await page.keyboard.press('End');
   await rows.nth(84).waitFor();
   await page.keyboard.press('End');
@@ -130,7 +130,7 @@ test('shows what slow traces have in common, and searches for that condition', a
   await page.getByRole('row', { name: 'card=amex' }).getByText('5 of 5').waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
   await page.getByRole('button', { name: 'Include' }).first().click();
-  await page.getByText('5 traces in the last hour, 1 failed').waitFor();
+  await page.getByRole('heading', { name: /^5 traces, 1 failed/ }).waitFor();
   // The list is loaded by a separate request.
   await page.getByText('End of results.').waitFor();
   expect(await page.getByRole('listitem').count()).toBe(5);
@@ -139,7 +139,7 @@ test('shows what slow traces have in common, and searches for that condition', a
 
 test('offers the column and download menus on a phone', async () => {
   const page = await browser.open(`${node.url}/ui/`, 'light', { width: 360, height: 800 });
-  for (const label of ['Columns', 'Saved', 'Download']) {
+  for (const label of ['Saved', 'Columns', 'Actions']) {
     const menu = page.getByText(label, { exact: true });
     await menu.click();
     expect((await menu.boundingBox())?.height).toBeGreaterThanOrEqual(36);
@@ -203,7 +203,7 @@ test('labels the columns, and explains the colors of the bars', async () => {
 
 test("never shows the previous search's summary above new results", async () => {
   const page = await browser.open(`${node.url}/ui/`);
-  await page.getByText('85 traces in the last hour').waitFor();
+  await page.getByRole('heading', { name: /^85 traces/ }).waitFor();
   const { promise: released, resolve: release } = Promise.withResolvers<void>();
   await page.route('**/traces/histogram?*', async (route) => {
     await released;
@@ -216,14 +216,14 @@ test("never shows the previous search's summary above new results", async () => 
   await histogramRequest;
   await page.getByRole('heading', { name: 'Searching for traces' }).waitFor();
   release();
-  await page.getByText('5 traces in the last hour').waitFor();
+  await page.getByRole('heading', { name: /^5 traces/ }).waitFor();
   await expect.poll(() => page.getByRole('listitem').count()).toBe(5);
   await page.getByText('more often have card=amex: 5 of 5, compared with 0 of').waitFor();
 });
 
 test('requests the histogram once for each search', async () => {
   const page = await browser.open(`${node.url}/ui/`);
-  await page.getByText('85 traces in the last hour').waitFor();
+  await page.getByRole('heading', { name: /^85 traces/ }).waitFor();
   const requestedQueries: (string | null)[] = [];
   page.on('request', (request) => {
     const url = new URL(request.url());
@@ -232,7 +232,7 @@ test('requests the histogram once for each search', async () => {
   await page.keyboard.press('/');
   await page.keyboard.type('trace>100ms');
   await page.keyboard.press('Enter');
-  await page.getByText(/^5 traces in the last hour/).waitFor();
+  await page.getByRole('heading', { name: /^5 traces/ }).waitFor();
   expect(requestedQueries).toEqual(['root trace>100ms']);
 });
 
@@ -246,7 +246,7 @@ test('finds the attribute that contains a bare word, and suggests operations wit
   await search('amex', 'Enter');
   await page.getByRole('button', { name: 'card=amex' }).waitFor();
   await page.keyboard.press('Enter');
-  await page.getByText('5 traces in the last hour').waitFor();
+  await page.getByRole('heading', { name: /^5 traces/ }).waitFor();
   await search('nobody', 'Enter');
   await page.getByText('no service or operation had this name').waitFor();
   await page.getByRole('button', { name: '*=nobody' }).waitFor();

@@ -46,7 +46,7 @@ test('navigates from the navigation bar to a conversation, a failing tool, and i
 
   await page.getByRole('link', navLink).click();
   await page.getByRole('button', { name: 'Models' }).click();
-  const headline = page.getByRole('heading', { name: /model calls/ });
+  const headline = page.locator('.page-header').getByText(/model calls/);
   expect(await headline.textContent()).toMatch(/^\d+ model calls in the last hour used .* tokens.*\. 10 failed\.$/);
   await page.getByText('No price is known for opal-4').waitFor();
   await page.getByRole('button', { name: 'Tools' }).click();
@@ -54,7 +54,7 @@ test('navigates from the navigation bar to a conversation, a failing tool, and i
   await payRow.waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
   await payRow.getByRole('link', { name: '✕' }).click();
-  await page.getByText(/^10 traces in the last hour/).waitFor();
+  await page.getByRole('heading', { name: /^10 traces/ }).waitFor();
 });
 
 test('finds the conversations that contain a word', async () => {

@@ -87,15 +87,15 @@ async function captureNormalViews(cluster: TestCluster): Promise<void> {
   await cluster.startAll();
   await capture('cluster', `${url}/ui/cluster`, / has been leader since /);
 
-  await capture('traces', `${url}/ui/`, / in the last hour/);
+  await capture('traces', `${url}/ui/`, /\d traces/);
   await capture('why', `${url}/ui/?q=service:checkout`, / often have /, 'w');
-  await capture('explore', `${url}/ui/groups?q=service:checkout&by=order.items`, / by order.items /);
+  await capture('explore', `${url}/ui/groups?q=service:checkout&by=order.items`, / by order.items/);
   await capture('services', `${url}/ui/services`, / since /);
   await capture('service', `${url}/ui/services/checkout`, / since /);
   await capture('map', `${url}/ui/map`, / since /);
-  await capture('exceptions', `${url}/ui/exceptions`, / recorded an exception /);
+  await capture('exceptions', `${url}/ui/exceptions`, / recorded an exception/);
   await capture('tail', `${url}/ui/tail`, / as they arrive/);
-  await capture('keys', `${url}/ui/`, / in the last hour/, '?');
+  await capture('keys', `${url}/ui/`, /\d traces/, '?');
   const slowCall = Array.from({ length: 100 }, () => shop.createCheckoutTrace()).find(
     ({ calls }) => (calls?.[1]?.calls?.length ?? 0) > 60,
   );
@@ -134,12 +134,12 @@ async function captureEdgeCaseViews(cluster: TestCluster): Promise<void> {
   await capture('odd-agents-models', `${url}/ui/agents?by=model`, / model calls /);
   await capture('odd-agents-story', `${url}/ui/story?q=conversation:${conversations[0]?.session}`, /4 turns with /);
   await capture('odd-agents-turn', `${url}/ui/trace/${turns[2]?.traceId}?view=conversation`, /Fine, do that/);
-  await capture('odd-traces', `${url}/ui/`, / in the last hour/);
+  await capture('odd-traces', `${url}/ui/`, /\d traces/);
   await capture('odd-services', `${url}/ui/services`, / since /);
   await capture('odd-service', `${url}/ui/services/called-once`, / since /);
   await capture('odd-map', `${url}/ui/map`, / since /);
   await capture('odd-map-part', `${url}/ui/map?at=svc-40-gate`, / since /);
-  await capture('odd-exceptions', `${url}/ui/exceptions`, / recorded an exception /);
+  await capture('odd-exceptions', `${url}/ui/exceptions`, / recorded an exception/);
   for (const [name, id] of ids)
     await capture(`odd-${name}`, `${url}/ui/trace/${id}`, /Complete as of|received by/, 'j');
 }

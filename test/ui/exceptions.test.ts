@@ -2,9 +2,9 @@
 import { expect, test } from 'vitest';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { parseTraceql } from '../../src/query/traceql/parse.ts';
+import { formatSeenTime } from '../../ui/views/exceptions/exceptions.tsx';
 import {
   filterExceptions,
-  findMostFrequent,
   groupExceptions,
   buildMetricsQueries,
   type MetricsResponse,
@@ -80,12 +80,9 @@ test('excludes exceptions outside the period from the totals', () => {
   expect(groupExceptions(counts, messagesInPeriod, stepMs, messagesInPeriod).map(({ total }) => total)).toEqual([3, 3]);
 });
 
-test('names the most frequent exception only if the counts are complete and not tied', () => {
-  const groups = groupExceptions(counts, messagesInPeriod, stepMs, null);
-  expect(findMostFrequent({ groups, isPartial: false })?.service).toBe('payments');
-  expect(findMostFrequent({ groups, isPartial: true })).toBeNull();
-  const tiedGroups = groupExceptions(counts, messagesInPeriod, stepMs, messagesInPeriod);
-  expect(findMostFrequent({ groups: tiedGroups, isPartial: false })).toBeNull();
+test('dates a time of yesterday, even if it is less than a day ago', () => {
+  const format = (time: string): string => formatSeenTime(Date.parse(time), 'utc', Date.parse('2027-01-04T16:00Z'));
+  expect(['2027-01-03T23:59Z', '2027-01-04T00:00Z'].map(format)).toEqual(['2027-01-03 23:59', '00:00']);
 });
 
 test('finds an exception by a less frequent message, without changing its total', () => {

@@ -1,10 +1,7 @@
 /** Tests the headline of the traces view, which must count traces, like the list below it. */
 import type { RankedTrace } from '../../src/common/api-types.ts';
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { buildTraceHeadline, getCountQualifier, type HeadlineInput } from '../../ui/views/traces/headline.ts';
-
-// Times are formatted relative to the current day.
-vi.setSystemTime('2026-12-24T12:30:00Z');
 
 const hourMs = 3_600_000;
 const createTraceAt = (ms: number, errors = 0): RankedTrace => ({
@@ -39,8 +36,6 @@ const createInput = (
     ...(sample === undefined ? {} : { sample }),
   },
   search,
-  firstMs: null,
-  zone: 'utc',
 });
 const traces = [createTraceAt(hourMs + 5, 3), createTraceAt(hourMs + 1), createTraceAt(hourMs - 9)];
 /** Marks the count as an upper bound, as when some exports were resent. */
@@ -51,84 +46,57 @@ const withResentSpans = (input: HeadlineInput): HeadlineInput => ({
 const partialPage = { searchedTo: `${hourMs}000000`, next: 'page' };
 
 test.each([
-  [
-    'the chart counts root spans',
-    createInput('', 2_388, { traces, trailer: partialPage }),
-    '2,388 traces in the last hour, 1 failed.',
-  ],
+  ['the chart counts root spans', createInput('', 2_388, { traces, trailer: partialPage }), '2,388 traces, 1 failed'],
   [
     'the search was truncated',
     createInput('root a=b', 9, { traces, trailer: { ...lastPage, truncated: true } }, { traces: 2 }),
-    'At least 2 traces in the last hour.',
+    'At least 2 traces',
   ],
   [
     'some traces were resent',
     withResentSpans(createInput('', 2_388, { traces, trailer: partialPage })),
-    'At most 2,388 traces in the last hour, 1 failed.',
+    'At most 2,388 traces, 1 failed',
   ],
   [
     'some traces were resent, and the list is complete',
     withResentSpans(createInput('root', 4, { traces, trailer: lastPage })),
-    '2 traces in the last hour, 1 with errors.',
+    '2 traces, 1 with errors',
   ],
   [
     'some matching spans were resent',
     withResentSpans(createInput('service:a', 4, { traces, trailer: lastPage })),
-    '2 traces in the last hour, 1 with errors. At most 4 spans match.',
+    '2 traces, 1 with errors',
   ],
-  [
-    'the list has more pages',
-    createInput('service:a', 310, { traces, trailer: partialPage }),
-    'At least 2 traces in the last hour. 310 spans match.',
-  ],
-  [
-    'the list is complete',
-    createInput('service:a', 310, { traces, trailer: lastPage }),
-    '2 traces in the last hour, 1 with errors. 310 spans match.',
-  ],
+  ['the list has more pages', createInput('service:a', 310, { traces, trailer: partialPage }), 'At least 2 traces'],
+  ['the list is complete', createInput('service:a', 310, { traces, trailer: lastPage }), '2 traces, 1 with errors'],
   [
     'the chart has a small sample',
     createInput('trace>700ms', 1, { traces, trailer: lastPage }, { traces: 1 }),
-    '2 traces in the last hour, 1 with errors.',
+    '2 traces, 1 with errors',
   ],
   [
     'the chart has a large sample',
     createInput('trace>700ms', 200, { traces, trailer: partialPage }, { traces: 200 }),
-    'At least 200 traces in the last hour.',
+    'At least 200 traces',
   ],
   [
     'the search is still running',
     createInput('trace>700ms', 0, { traces: [], trailer: null }),
     'Searching for traces…',
   ],
-  ['nothing matches', createInput('trace>700ms', 0, { traces: [], trailer: lastPage }), 'No traces in the last hour.'],
+  ['nothing matches', createInput('trace>700ms', 0, { traces: [], trailer: lastPage }), 'No traces'],
   [
     'nothing has matched yet, but more pages follow',
     createInput('a=b', 0, { traces: [], trailer: { searchedTo: `${2 * hourMs}000000`, next: 'page' } }, {}),
-    'No traces found so far in the last hour.',
+    'No traces found so far',
   ],
   [
     'only older traces match',
     createInput('a=b', 0, { traces: traces.slice(2), trailer: lastPage }),
-    '1 older trace, none in the last hour.',
+    'No traces in the last hour',
   ],
 ])('counts traces when %s', (_, input, expected) => {
   expect(buildTraceHeadline(input)).toBe(expected);
-});
-
-test("describes a shared link's range relative to its fixed end time", () => {
-  const input = createInput('service:a', 2, { traces, trailer: lastPage });
-  const to = `${Date.now() - 600_000}000000`;
-  expect(buildTraceHeadline({ ...input, criteria: { ...input.criteria, to } })).toMatch(
-    /^2 traces in the hour before \d\d:\d\d, /,
-  );
-});
-
-test('rounds up an end time that is just before a full minute', () => {
-  const input = createInput('service:a', 2, { traces, trailer: lastPage });
-  const startMs = Math.floor(Date.now() / hourMs) * hourMs - hourMs;
-  const query = { ...input.criteria, from: `${startMs}000000`, to: `${startMs + 599_999}999999` };
-  expect(buildTraceHeadline({ ...input, criteria: query })).toMatch(/ from \d\d:00 to \d\d:10/);
 });
 
 test.each([
@@ -138,16 +106,7 @@ test.each([
 ])('does not generalize from a sample in which %i of 4,321 traces failed', (failedCount, expected) => {
   const input = createInput('', 4_321, { traces, trailer: partialPage }, {});
   const histogram = input.histogram && { ...input.histogram, errorDurations: [[failedCount]] };
-  expect(buildTraceHeadline({ ...input, histogram })).toBe(`About 4,300 traces in the last hour, ${expected}.`);
-});
-
-test.each([
-  [{ from: '1767589200000000000' }, /^2 traces since .*05:00, /],
-  [{ from: '2026-01-05T05:00:00Z', to: '2026-01-05T06:30:00Z' }, /^2 traces from .*05:00 to .*06:30 \(UTC\), /],
-  [{ from: 'now-2d' }, /^2 traces in the selected time range, /],
-])('does not call the range %j the last hour', (range, expected) => {
-  const input = createInput('service:a', 2, { traces, trailer: lastPage });
-  expect(buildTraceHeadline({ ...input, criteria: { ...input.criteria, ...range } })).toMatch(expected);
+  expect(buildTraceHeadline({ ...input, histogram })).toBe(`About 4,300 traces, ${expected}`);
 });
 
 test.each([

@@ -78,8 +78,8 @@ test('claims that no service sent spans only in the final result', async () => {
   const page = createStreamingPage();
   const rates = { fromMs: 0, stepMs: 60_000, series: [], summarisedFrom: null };
   await page.show(h(ServicesView, {}));
-  expect(await page.send({ ...progressLine, partial: rates })).toContain('No spans have been counted');
-  expect(await page.send(rates)).toContain('No service sent spans');
+  expect(await page.send({ ...progressLine, partial: rates })).toContain('No spans counted');
+  expect(await page.send(rates)).toContain('No services');
 });
 
 test.each([

@@ -1,11 +1,12 @@
 /** Time ranges in titles and links, and the details that make a view readable. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { assignColorIndexes } from '../../ui/color-assignment.ts';
 import { parseLocation } from '../../ui/router.ts';
 import { defaultSettings, settings } from '../../ui/settings.ts';
 import { formatRange, getPeriod } from '../../ui/shared/period.ts';
+import { describeRange } from '../../ui/shared/time-range-picker.tsx';
 import { buildRouteLink, rememberPeriod } from '../../ui/shell/carried-period.ts';
 import { draftRule, parseThresholdLimit } from '../../ui/views/alerts/rule-draft.ts';
+import { resolveRangeParameter } from '../../ui/views/traces/traces-route.tsx';
 
 beforeEach(() => void (settings.value = { ...defaultSettings, zone: 'utc' }));
 afterEach(() => {
@@ -48,11 +49,25 @@ test.each([
   ]);
 });
 
-test('services of older data get colors of their own, and change no other', () => {
-  const active = assignColorIndexes(['shop', 'cart']);
-  const indexes = assignColorIndexes(['till', 'billing', 'shop'], active);
-  expect(new Set(indexes.values()).size).toBe(4);
-  expect([...indexes].slice(0, 2)).toEqual([...active]);
+test.each([
+  ['?range=yesterday&q=error', { range: null, from: expect.any(String), to: expect.any(String) }],
+  ['?range=yesterday&q=last:1h', { range: null }],
+  ['?range=yesterday&from=5', { range: null }],
+  ['?range=never', { range: null }],
+  ['?q=error', null],
+])('the trace list resolves the range in %s', (query, changes) => {
+  expect(resolveRangeParameter(parseLocation(`/ui/${query}`))).toEqual(changes);
+});
+
+test.each([
+  [null, null, 'Custom'],
+  ['2027-01-01T00:00Z', '2027-01-02T00:00Z', 'Yesterday'],
+  ['2027-01-02T08:00Z', '2027-01-02T08:59:59.999Z', '08:00 to 09:00 (UTC)'],
+  ['2027-01-02T08:00Z', null, 'Since 08:00'],
+  [null, '2027-01-02T08:00Z', 'Until 08:00'],
+  ['now-2d', null, 'Since now-2d'],
+])('the picker labels the range from %s to %s "%s"', (from, to, label) => {
+  expect(describeRange({ from, to, durationMs: 1 }, 'utc', Date.parse('2027-01-02T20:00Z'))).toBe(label);
 });
 
 test.each([

@@ -2,7 +2,7 @@
 import type { ComponentChildren } from 'preact';
 
 interface PageHeaderProps {
-  /** The page's `h1`: one sentence that summarizes its content. */
+  /** The page's `h1`: a name or a few figures, without the time range. */
   readonly title: ComponentChildren;
   /** Links to the parent pages, shown above the title. */
   readonly breadcrumb?: ComponentChildren;

@@ -5,7 +5,7 @@ import { TimeRangePicker } from './time-range-picker.tsx';
 import { periodOptions, getPeriod, defaultPreset } from './period.ts';
 
 export function PeriodButtons() {
-  const { last: selectedPreset, durationMs, getParameters } = getPeriod(currentLocation.value);
+  const { last: selectedPreset, name, durationMs, getParameters } = getPeriod(currentLocation.value);
   const { from = null, to = null } = selectedPreset === null ? getParameters() : {};
   const cleared = { last: null, range: null, from: null, to: null };
   return (
@@ -17,7 +17,7 @@ export function PeriodButtons() {
         onChange={(preset) => replaceParameters({ ...cleared, last: preset === defaultPreset ? null : preset })}
       />
       <TimeRangePicker
-        displayed={{ from, to, durationMs }}
+        displayed={{ from, to, durationMs, name }}
         onSelect={(bounds, range) => replaceParameters({ ...cleared, ...(range === undefined ? bounds : { range }) })}
       />
     </div>

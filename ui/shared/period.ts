@@ -6,7 +6,7 @@ import { formatClock, formatTime, parseTimestampNs, type TimeZone, toMs, toNs } 
 import { getNodeUrl } from '../proxy-path.ts';
 import { settings } from '../settings.ts';
 import { copyToClipboard } from '../shell/clipboard.ts';
-import { isRangeName, resolveNamedRange } from '../../src/common/calendar.ts';
+import { isRangeName, type RangeName, resolveNamedRange } from '../../src/common/calendar.ts';
 import { getLocalTimeZone } from '../../src/common/time-zone.ts';
 import { dayMs, hourMs, minuteMs } from '../../src/common/units.ts';
 import { getServerTimeMs } from '../server-clock.ts';
@@ -63,6 +63,8 @@ export function formatRange(fromMs: number, endMs: number, zone: TimeZone, nowMs
 export interface ViewPeriod {
   /** The preset, from the `last` URL parameter. Null if the period has an absolute start and end. */
   readonly last: PeriodPreset | null;
+  /** The calendar range, from the `range` URL parameter. */
+  readonly name?: RangeName;
   /** Uniquely identifies the period. */
   readonly key: string;
   /** For example, `in the last hour`. */
@@ -92,7 +94,15 @@ export function getPeriod({ parameters }: UiLocation): ViewPeriod {
     const { fromMs, toMs: endMs } = resolveNamedRange(range, timeZone, getServerTimeMs());
     const label = `${range.replace('-', ' ')} (${timeZone})`;
     const getParameters = () => ({ from: toNs(fromMs), to: toNs(endMs) });
-    return { last: null, key: `${label} ${fromMs}`, label, durationMs: endMs - fromMs, endMs, getParameters };
+    return {
+      last: null,
+      name: range,
+      key: `${label} ${fromMs}`,
+      label,
+      durationMs: endMs - fromMs,
+      endMs,
+      getParameters,
+    };
   }
   const preset = Object.hasOwn(periodPresets, last) ? (last as PeriodPreset) : defaultPreset;
   return {
@@ -104,6 +114,13 @@ export function getPeriod({ parameters }: UiLocation): ViewPeriod {
     getParameters: () => ({ from: toAlignedRelativeTime(preset) }),
   };
 }
+
+/**
+ * Returns a result's period label with a leading space, or an empty string if the picker shows that period. They differ
+ * if the data starts later, or if the result belongs to the previous request.
+ */
+export const formatPeriodSuffix = (label: string): string =>
+  label === getPeriod(currentLocation.value).label ? '' : ` ${label}`;
 
 /** The part of a period that has data. A new cluster has less history than the period covers. */
 export interface EffectivePeriod {

@@ -1,11 +1,11 @@
 /** Selects a calendar range, or an arbitrary one in a form that is prefilled with the range currently displayed. */
 import { type RangeName, rangeNames, resolveNamedRange } from '../../src/common/calendar.ts';
-import { capitalize, formatTime, toMs, toNs } from '../format.ts';
+import { capitalize, formatClock, formatTime, parseTimestampNs, toMs, toNs } from '../format.ts';
 import { settings } from '../settings.ts';
 import type { UserSettings } from '../stored-settings.ts';
 import { showToast } from '../shell/clipboard.ts';
 import { closeMenu, Menu, MenuItem } from './menu.tsx';
-import { getZoneName } from './period.ts';
+import { formatRange, getZoneName } from './period.ts';
 import { getServerTimeMs } from '../server-clock.ts';
 
 export interface DisplayedRange {
@@ -15,6 +15,8 @@ export interface DisplayedRange {
   readonly to: string | null;
   /** Determines the start if `from` is null. */
   readonly durationMs: number;
+  /** The calendar range that the bounds come from. */
+  readonly name?: RangeName | undefined;
 }
 
 export interface TimeRangePickerProps {
@@ -34,6 +36,28 @@ export function formatInputValues(
   const format = (ms: number): string => formatTime(ms, zone, { date: true, fraction: false }).replace(' ', 'T');
   const endMs = parseNsToMs(to, nowMs);
   return [format(parseNsToMs(from, endMs - durationMs)), format(endMs + 999)];
+}
+
+const formatRangeName = (name: RangeName): string => capitalize(name.replace('-', ' '));
+
+/** Returns the picker's label: `Yesterday`, `08:00 to 09:00 (UTC)`, or `Custom` if the range has no bounds. */
+export function describeRange({ from, to, name }: DisplayedRange, zone: UserSettings['zone'], nowMs: number): string {
+  if (name !== undefined) return formatRangeName(name);
+  const fromNs = parseTimestampNs(from ?? '');
+  const endNs = parseTimestampNs(to ?? '');
+  if (fromNs === null || endNs === null) {
+    const start = fromNs === null ? from : formatClock(toMs(fromNs), zone, nowMs);
+    const end = endNs === null ? to : formatClock(toMs(endNs), zone, nowMs);
+    if (start === null) return end === null ? 'Custom' : `Until ${end}`;
+    return end === null ? `Since ${start}` : `${start} to ${end}`;
+  }
+  const matchingName = rangeNames.find((candidate) => {
+    const range = resolveNamedRange(candidate, getZoneName(zone), nowMs);
+    return range.fromMs === toMs(fromNs) && range.toMs === toMs(endNs);
+  });
+  if (matchingName !== undefined) return formatRangeName(matchingName);
+  // Display an end just before a minute boundary as that minute.
+  return formatRange(toMs(fromNs), toMs(endNs) + 1, zone, nowMs).replace(/^from /, '');
 }
 
 export function TimeRangePicker({ displayed, onSelect }: TimeRangePickerProps) {
@@ -58,11 +82,11 @@ export function TimeRangePicker({ displayed, onSelect }: TimeRangePickerProps) {
     onSelect({ from: toNs(fromMs), to: toNs(endMs) }, name);
   };
   return (
-    <Menu label="Custom">
+    <Menu label={describeRange(displayed, zone, getServerTimeMs())}>
       <div class="menu-pairs">
         {rangeNames.map((name) => (
           <MenuItem key={name} onSelect={() => selectNamed(name)}>
-            {capitalize(name.replace('-', ' '))}
+            {formatRangeName(name)}
           </MenuItem>
         ))}
       </div>

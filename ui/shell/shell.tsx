@@ -2,7 +2,6 @@
 import './common.css';
 import './shell.css';
 import { signal } from '@preact/signals';
-import { alertsBadge } from './alerts-badge.ts';
 import { useEffect } from 'preact/hooks';
 import { onMissingCells } from '../api.ts';
 import { replaceParameters, navigate, currentLocation } from '../router.ts';
@@ -21,6 +20,7 @@ import { currentUser, getSignInLink, signOut } from '../session.ts';
 import { lazy } from '../shared/lazy.tsx';
 import { EmptyState } from '../shared/layout.tsx';
 import { Menu, MenuItem } from '../shared/menu.tsx';
+import { Navigation } from './navigation.tsx';
 import { summarizeStatus } from './status-summary.ts';
 import { findUnavailableTenant, TenantSwitcher, UnavailableTenant } from './tenant-switcher.tsx';
 import { teamSettings } from '../team-settings.ts';
@@ -64,19 +64,10 @@ export function Shell() {
         <a class="name" href="/ui/">
           Quorate
         </a>
-        <nav aria-label="Main">
-          {navRoutes.map((route) => (
-            <a
-              key={route.path}
-              href={buildRouteLink(route)}
-              title={`Shortcut: ${route.shortcut}`}
-              {...(match?.route === route || path.startsWith(`${route.path}/`) ? { 'aria-current': 'page' } : {})}
-            >
-              {route.navLabel}
-              {route.path === '/ui/alerts' ? alertsBadge.value : null}
-            </a>
-          ))}
-        </nav>
+        <Navigation
+          routes={navRoutes}
+          isCurrent={(route) => match?.route === route || path.startsWith(`${route.path}/`)}
+        />
         <SearchBox />
         <TenantSwitcher />
         <ClusterStatusPill />

@@ -49,12 +49,7 @@ export function AlertsView() {
             Guide
           </ManualLink>
         }
-      >
-        <p class="quiet">
-          To draft a rule, choose <i>Create alert rule</i> in a <a href="/ui/">search</a> or a{' '}
-          <a href="/ui/explore">chart</a>.
-        </p>
-      </PageHeader>
+      />
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       {value?.failures.map((message) => (
         <p key={message} class="notice warn">
@@ -75,6 +70,10 @@ export function AlertsView() {
             <p>
               A rule fires when a trace matches a query or lacks a span, or when a measure crosses a threshold. Start
               the nodes with <code>--alert-rules FILE</code> to load rules.
+            </p>
+            <p>
+              To draft a rule, choose <i>Create alert rule</i> in a <a href="/ui/">search</a> or a{' '}
+              <a href="/ui/explore">chart</a>.
             </p>
           </EmptyState>
         </Card>

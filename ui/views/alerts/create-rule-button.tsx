@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks';
 import { lazy } from '../../shared/lazy.tsx';
 import type { RuleSource } from './rule-draft.ts';
 
-const RuleDialog = lazy(async () => (await import('./rule-dialog.tsx')).RuleDialog);
+export const RuleDialog = lazy(async () => (await import('./rule-dialog.tsx')).RuleDialog);
 
 export function CreateRuleButton(source: RuleSource) {
   const [isOpen, setIsOpen] = useState(false);

@@ -3,6 +3,7 @@ import type { AlertGroupKey, AlertGroupStatus } from '../../../src/common/alert-
 import { defaultTenant } from '../../../src/common/tenants.ts';
 import { capitalize, formatClock, formatCount, formatInterval } from '../../format.ts';
 import { formatUrl } from '../../router.ts';
+import { splitQuery } from '../../search-box/query-syntax.ts';
 import { settings } from '../../settings.ts';
 import { formatGroup, useCollapsedRows } from './alert-rows.tsx';
 import type { CellIdentity } from './fetch-cells.ts';
@@ -64,7 +65,7 @@ export function RuleCard(rule: ListedRule & CellIdentity) {
           <dd key={`${name} text`}>{text}</dd>,
         ])}
         <dt>Query</dt>
-        <dd>{query === '' ? 'All spans' : <code>{query}</code>}</dd>
+        <dd>{query === '' ? 'All spans' : <QueryText query={query} />}</dd>
         <dt>Fires when</dt>
         {threshold === null ? (
           <dd>A trace matches after {formatInterval(rule.afterMs)}</dd>
@@ -159,3 +160,18 @@ function GroupList({
     </div>
   );
 }
+
+/** Wraps only between terms, because a line that ends in `!` hides a negation. */
+const QueryText = ({ query }: { readonly query: string }) => (
+  <code>
+    {splitQuery(query).map((token, index) =>
+      token.trim() === '' ? (
+        token
+      ) : (
+        <span key={index} class="query-term">
+          {token}
+        </span>
+      ),
+    )}
+  </code>
+);

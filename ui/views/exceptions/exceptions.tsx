@@ -8,9 +8,9 @@ import { replaceParameters, navigate, currentLocation } from '../../router.ts';
 import { useSearchBox } from '../../search-box/search-box.tsx';
 import { Sparkline } from '../../charts/sparkline.tsx';
 import { getServiceColor } from '../../colors.ts';
-import { formatClock, pluralize, formatCount, formatDuration } from '../../format.ts';
+import { pluralize, formatCount, formatDuration, formatTime, type TimeZone } from '../../format.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
-import { copyPeriodLink, getPeriod, buildTracesLink } from '../../shared/period.ts';
+import { copyPeriodLink, formatPeriodSuffix, getPeriod, buildTracesLink } from '../../shared/period.ts';
 import { Card, EmptyState, PageHeader } from '../../shared/layout.tsx';
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
 import { QueryProgress } from '../../shared/query-progress.tsx';
@@ -21,7 +21,6 @@ import { getSortProps, SortHeader } from '../services/sort-header.tsx';
 import {
   fetchExceptions,
   filterExceptions,
-  findMostFrequent,
   type ExceptionGroup,
   type ExceptionReport,
   buildExceptionQuery,
@@ -79,9 +78,7 @@ export function ExceptionsView() {
         breadcrumb={<a href={buildServicesLink()}>Services</a>}
         title={value === null ? 'Exceptions' : <Headline report={value} service={value.service} />}
         actions={<PeriodButtons />}
-      >
-        {value === null ? null : <MostFrequentException report={value} />}
-      </PageHeader>
+      />
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       <QueryProgress queries={[request]} />
       {value === null && (error !== null || request.isCancelled) ? null : (
@@ -124,8 +121,7 @@ export function ExceptionsView() {
       )}
       {value === null || request.isPartial || (value.groups.length === 0 && !value.isPartial) ? null : (
         <p class="footnote">
-          Each span is counted once, under its first exception. First seen and last seen refer to this time range, and
-          are accurate to {formatDuration(value.stepMs * 1e6)}.
+          Times are accurate to {formatDuration(value.stepMs * 1e6)}.
           {value.isPartial
             ? ' Not all exceptions could be counted: choose a shorter time range or a single service.'
             : value.hasAllMessages
@@ -179,8 +175,8 @@ function ExceptionRow({ row, hasAllMessages, isCurrent }: ExceptionRowProps) {
       <td class="trend">
         <Sparkline values={counts} />
       </td>
-      <td class="number first">{formatClock(firstMs, zone)}</td>
-      <td class="number last">{formatClock(Math.min(lastMs, getServerTimeMs()), zone)}</td>
+      <td class="number first">{formatSeenTime(firstMs, zone)}</td>
+      <td class="number last">{formatSeenTime(Math.min(lastMs - 1, getServerTimeMs()), zone)}</td>
     </tr>
   );
 }
@@ -188,7 +184,7 @@ function ExceptionRow({ row, hasAllMessages, isCurrent }: ExceptionRowProps) {
 function Headline({ report, service }: { readonly report: ExceptionReport; readonly service: string | null }) {
   const { groups, isPartial, periodLabel } = report;
   const spanCount = groups.reduce((sum, { total }) => sum + total, 0);
-  if (spanCount === 0 && isPartial) return <>The exceptions {periodLabel} could not all be counted.</>;
+  if (spanCount === 0 && isPartial) return <>Not all exceptions could be counted{formatPeriodSuffix(periodLabel)}</>;
   return (
     <>
       {spanCount === 0 ? 'No spans' : `${isPartial ? 'At least ' : ''}${pluralize(spanCount, 'span')}`}
@@ -201,18 +197,13 @@ function Headline({ report, service }: { readonly report: ExceptionReport; reado
           </a>
         </>
       )}{' '}
-      recorded an exception {periodLabel}.
+      recorded an exception{formatPeriodSuffix(periodLabel)}
     </>
   );
 }
 
-function MostFrequentException({ report }: { readonly report: ExceptionReport }) {
-  const group = findMostFrequent(report);
-  if (group === null || report.groups.length === 1) return null;
-  return (
-    <p class="sentence">
-      The most frequent is <bdi>{group.type ?? 'an untyped exception'}</bdi> in <bdi>{group.service}</bdi>, with{' '}
-      <a href={buildTracesLink(buildExceptionQuery(group))}>{pluralize(group.total, 'span')}</a>.
-    </p>
-  );
+/** Returns `14:21`, with the date unless it is today. */
+export function formatSeenTime(ms: number, zone: TimeZone, nowMs = getServerTimeMs()): string {
+  const [date, time = ''] = formatTime(ms, zone, { date: true }).slice(0, 16).split(' ');
+  return formatTime(nowMs, zone, { date: true }).startsWith(`${date} `) ? time : `${date} ${time}`;
 }

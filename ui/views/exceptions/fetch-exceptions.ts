@@ -153,14 +153,6 @@ export function groupExceptions(
     .toSorted((a, b) => b.total - a.total);
 }
 
-/** Returns null if there is a tie, or if the counts are incomplete. */
-export function findMostFrequent({
-  groups: [first, second],
-  isPartial,
-}: Pick<ExceptionReport, 'groups' | 'isPartial'>): ExceptionGroup | null {
-  return first === undefined || isPartial || first.total === second?.total ? null : first;
-}
-
 /**
  * Returns the groups whose service, type or any message contains `text`. A matching message moves to the front, so that
  * the row shows why it matches.

@@ -109,9 +109,8 @@ export function ChartPanel({ attributes, ...chartProps }: ChartPanelProps) {
       <footer>
         <Legend items={buildLegend(result, drawnRows, isStacked)} />
         <p class="footnote">
-          {omittedLabels.length === 0 ? '' : `Not drawn: ${omittedLabels.join(', ')}. `}Drag to zoom in. Click a point
-          to open its traces.
-          {result.response.timeZone === undefined ? '' : ` Times are in ${result.response.timeZone}.`}
+          {omittedLabels.length === 0 ? '' : `Not drawn: ${omittedLabels.join(', ')}. `}
+          {result.response.timeZone === undefined ? '' : `Times are in ${result.response.timeZone}.`}
         </p>
       </footer>
     </section>

@@ -66,7 +66,7 @@ export function ExploreView() {
           </>
         }
       >
-        {result === null ? <p class="quiet">Chart any measure by any attribute.</p> : <ResultSummary {...result} />}
+        {result === null ? null : <ResultSummary {...result} />}
       </PageHeader>
       <DownloadStatus />
       <QueryBuilder query={query} attributes={attributes} />

@@ -8,10 +8,11 @@ import { buildPresenceCondition } from './explore-rows.ts';
 import type { ExploreResult } from './fetch-result.ts';
 import { describeMeasure, tryParseMeasure } from './measure-format.ts';
 import { GapsLink } from '../../shared/manual-link.tsx';
+import { formatPeriodSuffix } from '../../shared/period.ts';
 
 export function describeResult({ query: { sort, by }, period }: ExploreResult): string {
   const keys = by.length < 3 ? by.join(' and ') : `${by.slice(0, -1).join(', ')} and ${by.at(-1)}`;
-  return `${describeMeasure(sort)}${keys === '' ? '' : ` by ${keys}`} ${period.label}`;
+  return `${describeMeasure(sort)}${keys === '' ? '' : ` by ${keys}`}${formatPeriodSuffix(period.label)}`;
 }
 
 export function ResultSummary({

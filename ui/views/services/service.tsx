@@ -12,7 +12,13 @@ import { type ChartCursor, toStepRange } from '../../charts/time-chart.tsx';
 import { formatClock, formatDuration } from '../../format.ts';
 import { useRowShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
-import { copyPeriodLink, getEffectivePeriod, getPeriod, buildTracesLink } from '../../shared/period.ts';
+import {
+  copyPeriodLink,
+  formatPeriodSuffix,
+  getEffectivePeriod,
+  getPeriod,
+  buildTracesLink,
+} from '../../shared/period.ts';
 import { Card, EmptyState, PageHeader } from '../../shared/layout.tsx';
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
 import { QueryProgress } from '../../shared/query-progress.tsx';
@@ -160,7 +166,8 @@ export function ServiceView({ path }: ViewProps) {
           breadcrumb={breadcrumb}
           title={
             <>
-              {serviceName} {isComplete(rates) ? 'sent no spans' : 'has no counted spans'} {periodLabel}.
+              {serviceName} {isComplete(rates) ? 'sent no spans' : 'has no counted spans'}
+              {formatPeriodSuffix(periodLabel)}
             </>
           }
           actions={<PeriodButtons />}
@@ -191,17 +198,9 @@ export function ServiceView({ path }: ViewProps) {
   const formatMinute = (ms: number): string => formatClock(ms, zone);
   return (
     <div class="page">
-      <PageHeader
-        breadcrumb={breadcrumb}
-        title={
-          <>
-            {serviceName}
-            {rates === null ? null : ` ${describeTraffic(overallSummary, rates, periodLabel, isCalled)}`}
-          </>
-        }
-        actions={<PeriodButtons />}
-      >
+      <PageHeader breadcrumb={breadcrumb} title={serviceName} actions={<PeriodButtons />}>
         <p class="sentence">
+          {rates === null ? null : describeTraffic(overallSummary, rates, periodLabel, isCalled)}{' '}
           {describeLatency(overallSummary)}
           {latestDeployment === undefined ? null : (
             <>
@@ -316,7 +315,6 @@ const buildVersionErrorQuery = (service: string, version: string): string =>
 
 const toOperation = ({ name, kind = '', to = '' }: RateSeries): CallFilter['operation'] => ({ name, kind, to });
 
-/** Returns the headline, without its subject. */
 function describeTraffic(
   { total, failed, perSecond }: SeriesSummary,
   rates: TrimmedRates,
@@ -327,7 +325,7 @@ function describeTraffic(
   const { more: _more, ...totalCoverage } = rates;
   const isExact = isComplete(isCalled ? totalCoverage : rates);
   const traffic = `${isExact ? '' : 'at least '}${formatTraffic(total, perSecond, isCalled ? 'call' : 'span')}`;
-  const clause = `${isCalled ? 'handled' : 'recorded'} ${traffic} ${periodLabel}`;
+  const clause = `${isCalled ? 'Handled' : 'Recorded'} ${traffic}${formatPeriodSuffix(periodLabel)}`;
   if (failed === 0) return isExact ? `${clause}, with no errors.` : `${clause}.`;
   if (total < minCallsForRate) return `${clause}, of which ${failed} failed.`;
   return `${clause}, with an error rate of ${isExact ? '' : 'about '}${formatPercent(failed, total)}.`;

@@ -7,7 +7,13 @@ import { useSearchBox } from '../../search-box/search-box.tsx';
 import { pluralize, formatDuration } from '../../format.ts';
 import { useRowShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
-import { copyPeriodLink, getEffectivePeriod, getPeriod, buildTracesLink } from '../../shared/period.ts';
+import {
+  copyPeriodLink,
+  formatPeriodSuffix,
+  getEffectivePeriod,
+  getPeriod,
+  buildTracesLink,
+} from '../../shared/period.ts';
 import { Card, EmptyState, PageHeader } from '../../shared/layout.tsx';
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
 import { QueryProgress } from '../../shared/query-progress.tsx';
@@ -145,14 +151,14 @@ export function ServicesView() {
 }
 
 function describeServices(summaries: readonly SeriesSummary[], rates: TrimmedRates, periodLabel: string): string {
-  if (summaries.length === 0)
-    return isComplete(rates) ? `No service sent spans ${periodLabel}.` : `No spans have been counted ${periodLabel}.`;
+  const periodSuffix = formatPeriodSuffix(periodLabel);
+  if (summaries.length === 0) return `${isComplete(rates) ? 'No services' : 'No spans counted'}${periodSuffix}`;
   const traffic = formatTraffic(
     sumValues(summaries.map(({ total }) => total)),
     sumValues(summaries.map(({ perSecond }) => perSecond)),
   );
   const servicesLabel = pluralize(summaries.length, 'service');
-  return `${servicesLabel} handled ${isComplete(rates) ? '' : 'at least '}${traffic} ${periodLabel}.`;
+  return `${servicesLabel}, ${isComplete(rates) ? '' : 'at least '}${traffic}${periodSuffix}`;
 }
 
 /** Points out the service that fails most, and the one that slowed down most. */

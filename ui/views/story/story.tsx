@@ -30,10 +30,11 @@ export function StoryView() {
   });
   return q === '' ? (
     <div class="page">
-      <PageHeader title="A story shows the traces of a search in chronological order." />
+      <PageHeader title="Story" />
       <EmptyState title="Search for a conversation, an order or a customer">
         <p>
-          For example, enter <code>conversation:c-17</code> or <code>order.id=4711</code> in the search box.
+          A story shows the traces of a search in chronological order. For example, enter <code>conversation:c-17</code>{' '}
+          or <code>order.id=4711</code> in the search box.
         </p>
       </EmptyState>
     </div>

@@ -1,22 +1,7 @@
-/** The headline of the traces view: how many traces match, and how many of them failed. */
-import {
-  parseDurationRange,
-  formatDurationRange,
-  type TraceHistogram,
-  sumHistogram,
-} from '../../charts/heatmap-grid.ts';
-import {
-  capitalize,
-  pluralize,
-  formatCount,
-  type TimeZone,
-  formatClock,
-  parseTimestampNs,
-  toMs,
-  toNs,
-} from '../../format.ts';
-import { defaultPreset, formatRange, type PeriodPreset, periodPresets } from '../../shared/period.ts';
-import { isRootOnlyQuery, parseLastCondition } from './search-period.ts';
+/** The headline of the traces view: how many traces match, and how many of them failed. The picker shows the range. */
+import { parseDurationRange, type TraceHistogram, sumHistogram } from '../../charts/heatmap-grid.ts';
+import { capitalize, pluralize, formatCount, toNs } from '../../format.ts';
+import { isRootOnlyQuery } from './search-period.ts';
 import { isCappedList, type SearchState, type SearchCriteria } from './search.ts';
 
 /** The distinct count of the matching traces. */
@@ -36,9 +21,6 @@ export interface HeadlineInput {
   readonly search: Pick<SearchState, 'traces' | 'trailer'> | null;
   /** Whether a request failed, so that missing data will not arrive. */
   readonly hasFailed?: boolean;
-  /** The time of the first data in ms, or null if the chart covers the whole period. */
-  readonly firstMs: number | null;
-  readonly zone: TimeZone;
 }
 
 /** Counts of the listed traces that fall within the chart's time range. */
@@ -73,12 +55,10 @@ export function countListedTraces(
  * root spans. If the histogram counts other spans or a sample, the headline uses the distinct count or the list.
  */
 export function buildTraceHeadline(input: HeadlineInput): string {
-  const { criteria, histogram, search, hasFailed = false, firstMs, zone } = input;
-  const pendingMessage = hasFailed ? 'The traces could not be counted.' : 'Searching for traces…';
+  const { criteria, histogram, search, hasFailed = false } = input;
+  const pendingMessage = hasFailed ? 'The traces could not be counted' : 'Searching for traces…';
   if (histogram === null || search === null) return pendingMessage;
   const { q } = criteria;
-  const rangeDescription = describeSearchRange(criteria, zone);
-  const firstSeenClause = firstMs === null ? '' : `, none before ${formatClock(firstMs, zone)}`;
   const [count, failedCount] = sumHistogram(histogram, parseDurationRange(criteria));
   const { sample } = histogram;
   const listCounts = countListedTraces(search, criteria, histogram.fromMs);
@@ -91,33 +71,28 @@ export function buildTraceHeadline(input: HeadlineInput): string {
   const total = listCounts.isComplete ? null : formatTraceCount(input.traceCount, listCounts.count);
   if (isRootOnlyQuery(q) && count > 0 && shouldUseHistogram && (sample === undefined || total === null))
     return sample === undefined
-      ? `${capitalize(countQualifier)}${pluralize(count, 'trace')} ${rangeDescription}${formatFailedClause(histogram, failedCount, count)}${firstSeenClause}.`
-      : `About ${pluralize(roundEstimate(count), 'trace')} ${rangeDescription}, ${describeEstimatedFailures(failedCount, count)}${firstSeenClause}.`;
+      ? `${capitalize(countQualifier)}${pluralize(count, 'trace')}${formatFailedClause(histogram, failedCount, count)}`
+      : `About ${pluralize(roundEstimate(count), 'trace')}, ${describeEstimatedFailures(failedCount, count)}`;
   if (listCounts.count === 0 && total === null) {
     if (search.trailer === null) return pendingMessage;
-    if (!listCounts.isComplete) return `No traces found so far ${rangeDescription}.`;
-    if (hasExpiredTime(input)) return `Traces ${rangeDescription} may have expired.`;
+    if (!listCounts.isComplete) return 'No traces found so far';
+    if (hasExpiredTime(input)) return 'The traces may have expired';
     // Without a time range, the list reaches further back than the chart.
-    if (search.traces.length === 0) return `No traces ${rangeDescription}.`;
-    const isWholeList = search.trailer.next === null && search.trailer.truncated !== true;
-    return `${isWholeList ? '' : 'At least '}${pluralize(search.traces.length, 'older trace')}, none ${rangeDescription}.`;
+    return search.traces.length === 0 ? 'No traces' : describeOlderTraces(criteria);
   }
   const isExact = listCounts.isComplete && (criteria.includesArchive === true || !hasExpiredTime(input));
   const qualifier = isExact ? '' : search.trailer === null && !hasFailed ? 'So far, ' : 'At least ';
-  const spanClause =
-    isRootOnlyQuery(q) || count === 0 || sample?.traces !== undefined
-      ? ''
-      : `. ${capitalize(`${sample === undefined ? countQualifier : 'about '}${pluralize(sample === undefined ? count : roundEstimate(count), 'span matches', 'spans match')}`)}`;
-  const errorClause = isExact
-    ? `, ${describeFailedCount(listCounts.failedCount, listCounts.count)} with errors${firstSeenClause}`
-    : '';
+  const errorClause = isExact ? `, ${describeFailedCount(listCounts.failedCount, listCounts.count)} with errors` : '';
   const lowerBound = Math.max(
     listCounts.count,
     sample?.traces ?? 0,
     listCounts.isComplete || input.traceCount?.isApproximate !== false ? 0 : input.traceCount.count,
   );
-  return `${total ?? qualifier + pluralize(lowerBound, 'trace')} ${rangeDescription}${errorClause}${spanClause}.`;
+  return `${total ?? qualifier + pluralize(lowerBound, 'trace')}${errorClause}`;
 }
+
+const describeOlderTraces = ({ to }: SearchCriteria): string =>
+  to === null ? 'No traces in the last hour' : 'No traces in the final hour';
 
 /** Returns null unless the count covers the whole time range, and agrees with the list. */
 function formatTraceCount(traceCount: HeadlineInput['traceCount'], listedCount: number): string | null {
@@ -167,23 +142,3 @@ export const describeEstimatedFailures = (failedCount: number, count: number): s
   failedCount === 0 || failedCount === count
     ? `${failedCount === 0 ? 'none' : 'all'} failed in the sample`
     : `about ${formatCount(roundEstimate(failedCount))} failed`;
-
-/** Returns the duration filter and the period, such as `over 134 ms in the last hour`. */
-export const describeSearchRange = (criteria: SearchCriteria, zone: TimeZone): string =>
-  `${formatDurationRange(parseDurationRange(criteria))} ${describeSearchPeriod(criteria, zone)}`.trim();
-
-function describeSearchPeriod({ q, from, to }: SearchCriteria, zone: TimeZone): string {
-  const [fromNs = null, endNs = null] = [from, to].map((time) => parseTimestampNs(time ?? ''));
-  if (fromNs !== null && endNs !== null)
-    // Display an end just before a minute boundary as that minute.
-    return formatRange(toMs(fromNs), toMs(endNs) + 1, zone);
-  const lastCondition = parseLastCondition(q);
-  if (from === null && to === null) {
-    const preset = (lastCondition ?? defaultPreset) as PeriodPreset;
-    return `in the last ${Object.hasOwn(periodPresets, preset) ? periodPresets[preset].label : preset}`;
-  }
-  if (lastCondition === null && fromNs !== null && to === null) return `since ${formatClock(toMs(fromNs), zone)}`;
-  if (lastCondition === null && from === null && endNs !== null)
-    return `in the hour before ${formatClock(toMs(endNs), zone)}`;
-  return 'in the selected time range';
-}

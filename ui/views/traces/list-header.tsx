@@ -1,9 +1,9 @@
 /** The toolbar above the list: result type, sort order, and list options. */
 import { replaceParameters, currentLocation } from '../../router.ts';
-import { formatTime } from '../../format.ts';
-import { triggerAction } from '../../shortcuts.ts';
+import { capitalize, formatTime } from '../../format.ts';
 import { settings } from '../../settings.ts';
 import { lazy } from '../../shared/lazy.tsx';
+import { Menu, MenuItem } from '../../shared/menu.tsx';
 import { SegmentedControl } from '../../shared/segmented-control.tsx';
 import type { TraceOrder, SearchState, SearchCriteria } from './search.ts';
 
@@ -18,11 +18,6 @@ export function getSelectedOrder(): TraceOrder {
   return Object.hasOwn(orderLabels, order) ? (order as TraceOrder) : 'newest';
 }
 
-const orderOptions = [
-  { value: 'newest', label: 'Newest' },
-  { value: 'oldest', label: 'Oldest' },
-  { value: 'longest', label: 'Longest' },
-] as const;
 const resultOptions = [
   { value: 'traces', label: 'Traces', title: 'List matching traces (s)' },
   { value: 'spans', label: 'Spans', title: 'List individual spans (s)' },
@@ -50,16 +45,16 @@ export function ListHeader({ criteria, search, refresh }: ListHeaderProps) {
         value={criteria.isSpanList === true ? 'spans' : 'traces'}
         onChange={(type) => replaceParameters({ as: type === 'spans' ? type : null })}
       />
-      <SegmentedControl
-        label="Sort order"
-        options={orderOptions}
-        value={criteria.order}
-        onChange={(id) => replaceParameters({ order: id === 'newest' ? null : id })}
-      />
+      <div role="group" aria-label="Sort order">
+        <Menu label={capitalize(criteria.order)}>
+          {Object.entries(orderLabels).map(([order, label]) => (
+            <MenuItem key={order} onSelect={() => replaceParameters({ order: order === 'newest' ? null : order })}>
+              {capitalize(label)}
+            </MenuItem>
+          ))}
+        </Menu>
+      </div>
       <div class="toolbar">
-        <button title="Group by an attribute (g)" onClick={() => triggerAction('groupBy')}>
-          Group by
-        </button>
         <ListTools criteria={criteria} />
         <button class="icon" aria-label="Refresh" title={`Refresh (r)${updatedNote}`} onClick={refresh}>
           <svg width="14" height="14" fill="none" stroke="currentColor" stroke-width="1.4" aria-hidden="true">

@@ -1,4 +1,4 @@
-/** Menus for the trace list: columns, saved searches and downloads. */
+/** Menus for the trace list: columns, actions and saved searches. */
 import { useEffect, useState } from 'preact/hooks';
 import { currentLocation, replaceParameters, navigate, formatUrl, withParameters } from '../../router.ts';
 import { fetchAttributeKeys } from '../../api.ts';
@@ -8,7 +8,8 @@ import { Menu, MenuItem } from '../../shared/menu.tsx';
 import { consumeFormInput, SavedItem } from '../../shared/saved-item.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { updateSettings } from '../../settings.ts';
-import { CreateRuleButton } from '../alerts/create-rule-button.tsx';
+import { triggerAction } from '../../shortcuts.ts';
+import { RuleDialog } from '../alerts/create-rule-button.tsx';
 import { downloadList } from './list-download.ts';
 import { parseColumns, type SearchCriteria } from './search.ts';
 import { teamSearches } from '../../team-settings.ts';
@@ -18,20 +19,24 @@ const builtInFields = ['version', 'to'];
 const maxColumns = 8;
 
 export function ListTools({ criteria }: { readonly criteria: SearchCriteria }) {
+  const [isRuleDialogOpen, setIsRuleDialogOpen] = useState(false);
   // The columns of the settings apply to a link that has none. The address bar must then have them, to be shared.
   const lacksColumns = criteria.columns !== '' && !('columns' in currentLocation.value.parameters);
   useEffect(() => void (lacksColumns && replaceParameters({ columns: criteria.columns })));
   return (
     <>
-      {criteria.q === '' ? null : (
-        <a class="button" href={buildStoryLink(criteria)} title="Show all matching traces on one page, oldest first">
-          View as story
-        </a>
-      )}
-      {criteria.q === '' ? null : <CreateRuleButton search={criteria} />}
       <ColumnsMenu columns={parseColumns(criteria)} />
-      <SavedSearchesMenu q={criteria.q} />
-      <Menu label="Download">
+      <Menu label="Actions">
+        <MenuItem onSelect={() => triggerAction('groupBy')}>Group by</MenuItem>
+        {criteria.q === '' ? null : (
+          <>
+            <a class="menu-item" href={buildStoryLink(criteria)}>
+              View as story
+            </a>
+            <MenuItem onSelect={() => setIsRuleDialogOpen(true)}>Create alert rule</MenuItem>
+          </>
+        )}
+        <hr />
         <MenuItem onSelect={() => void downloadList(criteria, 'csv')}>Download as CSV</MenuItem>
         <MenuItem onSelect={() => void downloadList(criteria, 'json')}>Download as JSON</MenuItem>
         <MenuItem onSelect={() => void downloadList(criteria, 'xlsx')}>Download matching spans for Excel</MenuItem>
@@ -40,6 +45,9 @@ export function ListTools({ criteria }: { readonly criteria: SearchCriteria }) {
         )}
       </Menu>
       <DownloadStatus />
+      {isRuleDialogOpen ? (
+        <RuleDialog source={{ search: criteria }} onClose={() => setIsRuleDialogOpen(false)} />
+      ) : null}
     </>
   );
 }
@@ -97,7 +105,7 @@ function ColumnsMenu({ columns }: { readonly columns: readonly string[] }) {
 
 const openSearch = (q: string): void => navigate(formatUrl({ path: '/ui/', parameters: { q } }));
 
-function SavedSearchesMenu({ q }: { readonly q: string }) {
+export function SavedSearchesMenu({ q }: { readonly q: string }) {
   return (
     <Menu label="Saved">
       {q === '' ? (

@@ -34,6 +34,7 @@ import { getChartCoverage } from './chart-coverage.ts';
 
 const ExplanationTable = lazy(async () => (await import('./explanation-table.tsx')).ExplanationTable);
 const TimeRangePicker = lazy(async () => (await import('../../shared/time-range-picker.tsx')).TimeRangePicker);
+const SavedSearchesMenu = lazy(async () => (await import('./list-tools.tsx')).SavedSearchesMenu);
 const ReleaseMarkers = lazy(async () => (await import('./release-markers.tsx')).ReleaseMarkers);
 
 /** Fewer steps would make the cells too wide. */
@@ -80,13 +81,6 @@ export function Overview({ histogram, isStale, criteria, search, traceCount, has
     () => (displayedHistogram === null || search === null ? [] : buildDots(displayedHistogram, search)),
     [displayedHistogram, search],
   );
-  const isTrimmed =
-    displayedHistogram !== null &&
-    displayedHistogram.sample === undefined &&
-    displayedHistogram.fromMs !== histogram?.fromMs;
-  const firstMs = isTrimmed
-    ? displayedHistogram.fromMs + displayedHistogram.stepMs * displayedHistogram.counts.findIndex((count) => count > 0)
-    : null;
   const { zone } = settings.value;
   const isHistogramFinal = !isStale && histogram?.isPart !== true;
   const expiredToMs = traceCount?.expiredToMs ?? 0;
@@ -107,9 +101,7 @@ export function Overview({ histogram, isStale, criteria, search, traceCount, has
     histogram: isHistogramFinal ? histogram : null,
     search,
     hasFailed,
-    firstMs: expiredToMs === 0 ? firstMs : null,
     traceCount,
-    zone,
   });
   const failedQuery = isHistogramFinal && histogram !== null ? buildFailedQuery(histogram, criteria) : null;
   // Request the explanation only after the list has loaded.
@@ -132,6 +124,7 @@ export function Overview({ histogram, isStale, criteria, search, traceCount, has
     );
   const actions = (
     <>
+      <SavedSearchesMenu q={q} />
       <SegmentedControl<string>
         label="Time range"
         options={periodOptions}
@@ -158,11 +151,6 @@ export function Overview({ histogram, isStale, criteria, search, traceCount, has
   const hasOnlyOlderTraces = isChartEmpty && isUnbounded && durationLabel === '' && (search?.traces.length ?? 0) > 0;
   const filterButtons = (
     <>
-      {from === null && to === null ? null : (
-        <button aria-pressed="true" title="Clear the time range" onClick={() => replaceParameters(clearedRange)}>
-          Custom time range <span aria-hidden="true">✕</span>
-        </button>
-      )}
       {durationLabel === '' ? null : (
         <button
           aria-pressed="true"
@@ -193,7 +181,7 @@ export function Overview({ histogram, isStale, criteria, search, traceCount, has
                 histogram={hatchedHistogram ?? displayedHistogram}
                 dots={dots}
                 unit={!isSpanList && isRootOnlyQuery(q) ? 'trace' : 'span'}
-                label={`${headline} Heatmap by time and duration. Press Enter to open the newest trace in a cell, or Shift and an arrow key to select an area.`}
+                label={`${headline}. Heatmap by time and duration. Press Enter to open the newest trace in a cell, or Shift and an arrow key to select an area.`}
                 selectedRange={durationRange}
                 onOpen={openCell}
                 onSelect={selectArea}

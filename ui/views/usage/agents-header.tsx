@@ -17,7 +17,9 @@ interface AgentsHeaderProps {
 export function AgentsHeader({ kind, headline }: AgentsHeaderProps) {
   return (
     <>
-      <PageHeader title={headline} actions={<PeriodButtons />} />
+      <PageHeader title="AI agents" actions={<PeriodButtons />}>
+        <p class="sentence">{headline}</p>
+      </PageHeader>
       <div class="groupings">
         <SegmentedControl
           label="Group by"
