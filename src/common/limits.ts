@@ -199,8 +199,8 @@ export const limits = {
   comparedSpansMax: 2_000,
   /** Maximum number of visible spans for which the service map attempts exact counts. */
   exactMapSpansMax: 4_000_000,
-  /** Size of the run of adjacent blocks in which the service map searches for a span's parent. */
-  sampleRunBytes: 2 * MiB,
+  /** Approximate number of spans in each time slice from which the service map estimates a larger range. */
+  mapSliceSpans: 50_000,
   /** Maximum size of JSON that is converted on the main thread. Larger documents go to a worker thread. */
   jsonInlineBytesMax: 256 * KiB,
   /** Size of the JSON chunks that the worker thread produces. */

@@ -1,8 +1,6 @@
 /** The resources that the reads of all clients share on a node, and that keep reads from starving its other work. */
 import { limits } from '../common/limits.ts';
 import { Semaphore } from '../platform/semaphore.ts';
-import { CalleeResolver } from '../query/analysis/callee-resolver.ts';
-import { CallGraphSampler } from '../query/analysis/call-graph-sampler.ts';
 import { CallGraphScanner } from '../query/analysis/call-graph-scan.ts';
 import { MemoryBudget } from '../query/keys/memory-budget.ts';
 import { RebuiltWindowCache } from '../query/read-view.ts';
@@ -27,8 +25,6 @@ export class ReadResources {
   readonly callGraphScanner = new CallGraphScanner();
   /** Returns the caches, which are discarded after each deletion. */
   readonly getCaches: () => {
-    readonly calleeResolver: CalleeResolver;
-    readonly callGraphSampler: CallGraphSampler;
     readonly rebuiltWindows: RebuiltWindowCache;
     readonly localDuplicates: LocalDuplicateResolver;
   };
@@ -53,8 +49,6 @@ export class ReadResources {
     this.throttle = new QueryThrottle(platform);
     this.memoryBudget = new MemoryBudget(node.context.limits.queryMemoryBytes);
     this.getCaches = filteredLog.memoizeUntilDeletion(() => ({
-      calleeResolver: new CalleeResolver(clock),
-      callGraphSampler: new CallGraphSampler(),
       rebuiltWindows: new RebuiltWindowCache(platform),
       localDuplicates: new LocalDuplicateResolver(),
     }));

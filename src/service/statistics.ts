@@ -16,7 +16,8 @@ import { toMoreFlag, type RollupCoverage } from '../query/aggregate/merge.ts';
 import { type ConditionList, suggestConditions } from '../query/statistics/suggestions.ts';
 import { type HistogramResult, computeSpanHistogram, type SpanHistogram } from '../query/statistics/span-histogram.ts';
 import { computeBaselines, type BaselinesResult } from '../query/statistics/baselines.ts';
-import type { SampledCallGraph } from '../query/analysis/call-graph-sampler.ts';
+import { estimateCallGraph } from '../query/analysis/call-graph-slices.ts';
+import type { SampledCallGraph } from '../query/analysis/call-graph.ts';
 import type { Neighborhood, ServiceMapResult } from '../query/analysis/service-map-builder.ts';
 import type { TraceCondition } from '../query/language/query.ts';
 import type { ReadView } from '../query/read-view.ts';
@@ -135,15 +136,12 @@ export class StatisticsService {
     time: TimeRangeNs,
     neighborhood: Neighborhood,
   ): Promise<AggregationResult<ServiceMapResult>> {
-    const { resources, visibility } = this.#views;
-    const { calleeResolver } = resources.getCaches();
-    const sources = { statistics: this, searches: this.#searchService, calleeResolver, visibility };
-    return readServiceMap(sources, consistency, time, neighborhood);
+    return readServiceMap({ statistics: this }, consistency, time, neighborhood);
   }
 
   /**
    * Finds the calls whose client spans have no peer address, and the services behind each address. If there are too
-   * many spans for the deadline, uses a deterministic sample.
+   * many spans for the deadline, estimates them from slices of the time range.
    */
   findUnaddressedCalls(
     consistency: Consistency | null,
@@ -152,13 +150,9 @@ export class StatisticsService {
     const { node, resources } = this.#views;
     return this.#read(consistency, time, async (view) => {
       const { readDeadlineMs } = node.context.limits;
-      // A scan that cannot finish usually gives up early. The rest of the time is for reading and weighting a sample.
+      // A scan that cannot finish usually gives up early. The rest of the time is for the estimate.
       const scanView = { ...this.#withThrottle(view), deadlineMs: view.deadlineMs - 0.4 * readDeadlineMs };
-      const exactGraph = await resources.callGraphScanner.scan(scanView, time);
-      if (exactGraph !== null) return exactGraph;
-      const stopAtMs = Math.max(view.deadlineMs - readDeadlineMs / 2, view.clock.monotonicMs() + readDeadlineMs / 10);
-      const shouldStopSampling = (): boolean => view.clock.monotonicMs() >= stopAtMs;
-      return resources.getCaches().callGraphSampler.sample(view, time, shouldStopSampling);
+      return (await resources.callGraphScanner.scan(scanView, time)) ?? estimateCallGraph(view, time);
     });
   }
 

@@ -5,7 +5,7 @@ import { h } from 'preact';
 import { expect, test } from 'vitest';
 import { currentLocation } from '../../ui/router.ts';
 import { ExceptionsView } from '../../ui/views/exceptions/exceptions.tsx';
-import { MapHeadline, describeHealthyEdges } from '../../ui/views/map/map-headline.tsx';
+import { MapHeadline, describeEstimate, describeHealthyEdges } from '../../ui/views/map/map-headline.tsx';
 import { StoryView } from '../../ui/views/story/story.tsx';
 import { createPage } from './render.ts';
 import { NoSpans } from '../../ui/views/services/no-spans.tsx';
@@ -65,7 +65,7 @@ test('the map and the list of dependencies state the size of a sample', async ()
   const neighbors = await createPage(() => null).show(
     h(Neighbors, { name: 'cart', map, isCalled: true, isCalling: true }),
   );
-  for (const text of [describeHealthyEdges(map, []), neighbors]) {
+  for (const text of [describeEstimate(map), neighbors]) {
     expect(text).toContain('6 of 256');
     expect(text).not.toMatch(/No |None/);
   }

@@ -4,7 +4,6 @@
  * results, together with the names of the missing cells. A cell in the state `gone` is never contacted, and is a gap
  * of every read.
  */
-import { createHash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
@@ -55,15 +54,6 @@ export const createStrictClient = (
   hasSentHeaders: false,
   signal,
 });
-
-/**
- * Returns a hash that distinguishes clients with different permissions or tenants, without exposing their credentials.
- * It also covers `isPartialAllowed`, so a partial result is never served to a request that requires all cells.
- */
-export const getClientCacheKey = (client: ClientContext): string =>
-  createHash('sha256')
-    .update(JSON.stringify([client.headers, client.isPartialAllowed]))
-    .digest('base64url');
 
 export interface CellResponse {
   readonly cell: string;

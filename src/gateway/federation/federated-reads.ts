@@ -8,7 +8,6 @@ import type { ReadAccess, ServiceSet } from '../../otlp/services.ts';
 import { mergeTrace } from '../../otlp/trace-merge.ts';
 import type { Executor } from '../../platform/executor.ts';
 import { Semaphore } from '../../platform/semaphore.ts';
-import { CalleeResolver } from '../../query/analysis/callee-resolver.ts';
 import { MemoryBudget } from '../../query/keys/memory-budget.ts';
 import { Visibility } from '../../query/visibility.ts';
 import { asIndex } from '../../raft/types.ts';
@@ -24,7 +23,6 @@ import { createFederatedStatistics } from './federated-statistics.ts';
 import { type PageCursors, readTracePage } from './trace-pages.ts';
 
 export interface FederationOptions extends FederatedSearchOptions {
-  readonly calleeResolver: CalleeResolver;
   readonly longQueries: LongQueryScheduler;
   /** The targets to query for a trace lookup; see `Cell.lookupTargets`. */
   readonly getLookupTargets: () => readonly CellTarget[];
@@ -38,12 +36,9 @@ export interface ClientOptionsProvider {
   readonly getClientOptions: (principal: ReadAccess | null) => FederationOptions;
 }
 
-/** Adds the semaphores, the memory budget and the cache that all reads of a gateway share. */
+/** Adds the semaphores and the memory budget that all reads of a gateway share. */
 export function createFederationOptions(
-  options: Omit<
-    SharedFederationOptions,
-    'searchSemaphore' | 'largeLookupSemaphore' | 'calleeResolver' | 'memoryBudget' | 'longQueries'
-  >,
+  options: Omit<SharedFederationOptions, 'searchSemaphore' | 'largeLookupSemaphore' | 'memoryBudget' | 'longQueries'>,
 ): SharedFederationOptions {
   const { clock } = options;
   const timeoutMessage = 'too many searches are running on this gateway: retry later, or use another gateway';
@@ -53,7 +48,6 @@ export function createFederationOptions(
     largeLookupSemaphore: createLargeLookupSemaphore(clock),
     longQueries: new LongQueryScheduler(clock),
     memoryBudget: new MemoryBudget(),
-    calleeResolver: new CalleeResolver(clock),
   };
 }
 
@@ -74,7 +68,7 @@ export class FederatedReads implements TraceReadApi {
     // The cells filter by tenant. A tenant condition in a query would match nothing on nodes of earlier releases.
     this.#visibility = Visibility.forServices(services);
     this.searches = new FederatedSearchService(options, this.#visibility);
-    this.statistics = createFederatedStatistics({ ...options, visibility: this.#visibility }, this.searches);
+    this.statistics = createFederatedStatistics(options, this.searches);
   }
 
   runLong<Result>(control: QueryControl, read: (reads: FederatedReads) => Promise<Result>): Promise<Result> {

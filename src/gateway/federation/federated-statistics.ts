@@ -2,7 +2,7 @@
 import { createBugError, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { canBePathParameter } from '../../common/path-parameters.ts';
-import { minuteMs, nsPerMs } from '../../common/units.ts';
+import { nsPerMs } from '../../common/units.ts';
 import { type AttributeNameList, mergeAttributeNames } from '../../query/statistics/attribute-names.ts';
 import { attributeValueAggregation, type AttributeValueList } from '../../query/statistics/attribute-values.ts';
 import {
@@ -15,13 +15,8 @@ import { groupAggregation, type SpanGroupsResult } from '../../query/statistics/
 import { type ConditionList, mergeConditions } from '../../query/statistics/suggestions.ts';
 import { histogramAggregation, type HistogramResult } from '../../query/statistics/span-histogram.ts';
 import { baselineAggregation, type BaselinesResult } from '../../query/statistics/baselines.ts';
-import type { CalleeResolver } from '../../query/analysis/callee-resolver.ts';
-import {
-  type SampledCallGraph,
-  mergeCallGraphs,
-  estimateColocationProbability,
-} from '../../query/analysis/call-graph-sampler.ts';
-import { CallGraphBuilder } from '../../query/analysis/call-graph.ts';
+import { CallGraphSum, mergeCallGraphs, estimateColocationProbability } from '../../query/analysis/call-graph-merge.ts';
+import { CallGraphBuilder, type SampledCallGraph } from '../../query/analysis/call-graph.ts';
 import { sumCounts } from '../../query/counts.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import { formatGroupKey, selectKeyRecords } from '../../query/language/group-key.ts';
@@ -33,7 +28,6 @@ import {
   createDefaultSteps,
 } from '../../query/scan/time-steps.ts';
 import { type TimeRangeMs, type TimeRangeNs, toTimeRangeNs } from '../../query/time-range.ts';
-import type { Visibility } from '../../query/visibility.ts';
 import type { Consistency, AggregationResult } from '../../service/views/consistency.ts';
 import { readServiceMap } from '../../service/service-map.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
@@ -42,7 +36,6 @@ import {
   closedRangeParameter,
   formatNsParameter,
   formatRangeParameters,
-  getClientCacheKey,
   type CellParameters,
 } from './fan-out.ts';
 import type { FederatedSearchService } from './federated-searches.ts';
@@ -52,14 +45,13 @@ import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../query/lang
 import { everySpan, type SpanCondition, type TraceCondition } from '../../query/language/query.ts';
 import { toRecordCondition } from '../../query/language/record-condition.ts';
 import { relaxRecordTests } from './duplicate-spans.ts';
+import { findSplitCalls } from './split-calls.ts';
 import { withSplitRecordGaps } from './unjoined-traces.ts';
 import { computeTraceHistogram, groupTraceSpans } from '../../service/trace-statistics.ts';
 
 /** Up to these sizes, the service map is built from complete traces, so it includes the calls that cross cells. */
 const maxExactMapSpans = 5_000;
 const maxExactMapTraces = 500;
-/** Cached callees must expire, because a deletion can go through another gateway or directly to a node. */
-const calleeCachePeriodMs = 5 * minuteMs;
 
 type NodeStatistics = TraceReadApi['statistics'];
 
@@ -69,10 +61,7 @@ interface CountRequest {
   readonly visitedRecords?: SpanCondition | undefined;
 }
 
-export function createFederatedStatistics(
-  options: MeasureOptions & { readonly calleeResolver: CalleeResolver; readonly visibility: Visibility },
-  searches: FederatedSearchService,
-): NodeStatistics {
+export function createFederatedStatistics(options: MeasureOptions, searches: FederatedSearchService): NodeStatistics {
   const runAggregation = <Result extends object>(
     consistency: Consistency | null,
     fetchResult: (fanOut: CellFanOut) => Promise<Result>,
@@ -140,20 +129,17 @@ export function createFederatedStatistics(
     tabulateSpans: (consistency, query) => tabulateCells(options, searches, consistency, query),
     findUnaddressedCalls: (consistency, time) =>
       runAggregation(consistency, (fanOut) => fetchCallGraph(fanOut, consistency, time)),
-    readServiceMap: (consistency, time, focus) => {
-      const { client, clock, visibility } = options;
-      const keyPrefix = `${getClientCacheKey(client)} ${Math.floor(clock.monotonicMs() / calleeCachePeriodMs)}`;
-      const clientResolver: Pick<CalleeResolver, 'getCached' | 'resolve'> = {
-        getCached: (name, ...rest) => options.calleeResolver.getCached(`${keyPrefix} ${name}`, ...rest),
-        resolve: (name, ...rest) => options.calleeResolver.resolve(`${keyPrefix} ${name}`, ...rest),
-      };
-      return readServiceMap(
-        { statistics, searches, calleeResolver: clientResolver, shouldValidateCache: true, visibility },
+    readServiceMap: (consistency, time, focus) =>
+      readServiceMap(
+        {
+          statistics,
+          completeDependencies: (dependencies, steps) =>
+            findSplitCalls(dependencies, { steps, consistency, nowMs: options.clock.nowMs() }, searches),
+        },
         consistency,
         time,
         focus,
-      );
-    },
+      ),
     computeHistogram: (consistency, steps, query) =>
       hasOnlySpanConditions(query)
         ? runCount(consistency, { query, steps }, (fanOut) => fetchHistogram(fanOut, steps, query))
@@ -196,14 +182,16 @@ export function createFederatedStatistics(
     });
     const { firstMs } = mergeCallGraphs(responses, 1);
     if (responses.length > 1 && countSpans(responses) <= maxExactMapSpans) {
-      const callGraph = new CallGraphBuilder(options.visibility, time);
+      const builder = new CallGraphBuilder(time);
       const { isComplete } = await searches.sample(consistency, time, maxExactMapTraces, (spans) =>
-        callGraph.addTrace(spans),
+        builder.addTrace(spans),
       );
+      const sum = new CallGraphSum();
+      await options.executor.run(sum.add(builder.result()));
+      const graph = sum.result();
       // Spans can arrive long after they started, in which case the sample covers different traces than the cells
       // counted.
-      if (isComplete && 2 * callGraph.spanCount >= countSpans(responses))
-        return { ...callGraph.result(), sample: { spans: callGraph.spanCount, of: callGraph.spanCount }, firstMs };
+      if (isComplete && 2 * graph.sample.spans >= countSpans(responses)) return { ...graph, firstMs };
     }
     const steps = createDefaultSteps(time);
     const rates = await fetchForSteps<CallRatesResult>(fanOut, '/api/v1/services', steps);

@@ -8,9 +8,7 @@ import { type Fingerprint, FingerprintTable } from '../../store/blocks/fingerpri
 import { traceColumn } from '../../store/segments/columns.ts';
 import { defineScanTask } from '../tasks/scan-session.ts';
 import type { TimeRangeNs } from '../time-range.ts';
-import { Visibility } from '../visibility.ts';
-import type { SampledCallGraph } from './call-graph-sampler.ts';
-import { CallGraphBuilder } from './call-graph.ts';
+import { CallGraphBuilder, type JoinedCalls } from './call-graph.ts';
 
 // These three limits bound the memory of a scan.
 const maxTraces = 2_000_000;
@@ -21,38 +19,31 @@ const minSpansPerJoin = 16_384;
 const abandoned = { kind: 'abandoned' } as const;
 
 /** Counts the spans that start in the given range. */
-export const callGraphTask = defineScanTask<TimeRangeNs, SampledCallGraph>(
-  'call-graph',
-  function* (session, input, host) {
-    const { spec, segments, params: time } = input;
-    const traces = new FingerprintTable();
-    // A fingerprint collision is harmless: it only delays a trace's join until the other trace's last segment.
-    const lastSegments: number[] = [];
-    for (const position of segments.keys()) {
-      yield* session.visit(position, function* ({ reader }) {
-        const { fingerprints } = yield* reader.read(traceColumn);
-        for (const trace of fingerprints) lastSegments[traces.add(trace as Fingerprint)] = position;
-      });
-      if (traces.size > maxTraces) return abandoned;
-    }
-
-    const builder = new CallGraphBuilder(Visibility.fromPortable(spec.visibility), time, {
-      getLastSegment: (trace) => lastSegments[traces.find(trace)] ?? segments.length,
+export const callGraphTask = defineScanTask<TimeRangeNs, JoinedCalls>('call-graph', function* (session, input, host) {
+  const { segments, params: time } = input;
+  const traces = new FingerprintTable();
+  // A fingerprint collision is harmless: it only delays a trace's join until the other trace's last segment.
+  const lastSegments: number[] = [];
+  for (const position of segments.keys()) {
+    yield* session.visit(position, function* ({ reader }) {
+      const { fingerprints } = yield* reader.read(traceColumn);
+      for (const trace of fingerprints) lastSegments[traces.add(trace as Fingerprint)] = position;
     });
-    let nextJoinSpanCount = minSpansPerJoin;
-    for (const position of segments.keys()) {
-      yield* session.visit(position, (selection) => builder.addSelection(selection));
-      if (builder.waitingSpanCount >= nextJoinSpanCount) {
-        yield* builder.join(position);
-        const isBehind = yield* waitFor(host.isBehind((position + 1) / segments.length));
-        if (isBehind || builder.waitingSpanCount > maxWaitingSpans) return abandoned;
-        nextJoinSpanCount = Math.max(minSpansPerJoin, 2 * builder.waitingSpanCount);
-      }
-      if (builder.counterCount > maxCounters) return abandoned;
+    if (traces.size > maxTraces) return abandoned;
+  }
+
+  const builder = new CallGraphBuilder(time, (trace) => lastSegments[traces.find(trace)] ?? segments.length);
+  let nextJoinSpanCount = minSpansPerJoin;
+  for (const position of segments.keys()) {
+    yield* session.visit(position, (selection) => builder.addSelection(selection));
+    if (builder.waitingSpanCount >= nextJoinSpanCount) {
+      yield* builder.join(position);
+      const isBehind = yield* waitFor(host.isBehind((position + 1) / segments.length));
+      if (isBehind || builder.waitingSpanCount > maxWaitingSpans) return abandoned;
+      nextJoinSpanCount = Math.max(minSpansPerJoin, 2 * builder.waitingSpanCount);
     }
-    yield* builder.join();
-    const { spanCount, firstMs } = builder;
-    // An exact scan is reported as a sample of all spans.
-    return session.finish({ ...builder.result(), sample: { spans: spanCount, of: spanCount }, firstMs });
-  },
-);
+    if (builder.counterCount > maxCounters) return abandoned;
+  }
+  yield* builder.join();
+  return session.finish(builder.result());
+});

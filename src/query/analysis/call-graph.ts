@@ -6,8 +6,8 @@
  *   (service-map-builder.ts).
  */
 import type { MapEdge, MapNode } from '../../common/api-types.ts';
-import { toCoarseBucket } from '../../common/duration-buckets.ts';
 import {
+  type DurationHistogram,
   HistogramAccumulator,
   scaleHistogram,
   toSingleValueHistogram,
@@ -29,20 +29,15 @@ import { toDataView } from '../../store/record.ts';
 import { type ClassColumn, defineClassColumn } from '../../store/segments/class-column.ts';
 import { scopeColumn } from '../../store/segments/columns.ts';
 import { addCounts } from '../aggregate/merge.ts';
-import { addToBucket } from '../counts.ts';
 import { hasBytesAt, decodeUtf8Range, decodeUtf8, decodeServiceName } from '../filter/string-predicates.ts';
 import { spanKinds } from '../language/keywords.ts';
-import type { OpenBlock } from '../scan/block-cache.ts';
-import type { BlockRole } from '../scan/block-runs.ts';
-import { type StoredSpan, visitSelectedTraces } from '../scan/block-spans.ts';
+import type { StoredSpan } from '../scan/block-spans.ts';
 import { type SpanSlice, visitEachSpan } from '../scan/span-slice.ts';
 import type { Selection } from '../tasks/selection.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { no } from '../vector/vector-constants.ts';
-import type { Visibility } from '../visibility.ts';
 import { ClassEvaluator } from './class-evaluator.ts';
 import { type JoinRole, type JoinVisitor, SpanJoin } from './span-join.ts';
-import type { SampledSeries, SampledSpans, SpanWeights } from './span-weights.ts';
 
 export type CallMetrics = Pick<MapEdge, 'about' | 'calls' | 'errors' | 'durations' | 'fineDurations'>;
 
@@ -66,7 +61,7 @@ export const scaleCallMetrics = (
 });
 
 /** The service or system that handled a call to an address. */
-export interface Callee {
+interface Callee {
   /** Null if no span of another service descends from the call. */
   readonly service: string | null;
   /** The database or messaging system, as recorded by the caller. */
@@ -89,36 +84,55 @@ export interface CallGraph {
   readonly backends?: readonly BackendCalls[];
 }
 
-/** Everything that the graph needs from a span, apart from its IDs and times. Spans that agree in it share one role. */
-interface SpanRole extends JoinRole, Omit<Callee, 'service'> {
+export interface SampledCallGraph extends CallGraph {
+  /** The number of spans that were read (`spans`), and the estimated total (`of`). */
+  readonly sample: { readonly spans: number; readonly of: number };
+  /** The timestamp of the first block with a sampled span in the time range, or null if there is none. */
+  readonly firstMs: number | null;
+}
+
+/** The properties of a span that both the join and the rollups know. */
+export interface CallLabels {
+  readonly service: string;
   readonly kind: number;
   readonly isError: boolean;
-  /** Empty if the spans have none. */
+  /** Empty if the span has none. */
   readonly address: string;
-  /** Null unless the spans are sampled. */
-  readonly series: SampledSeries | null;
+}
+
+interface KeyedDurations<Key> {
+  readonly key: Key;
+  readonly durations: DurationHistogram;
+}
+
+/** The calls that the spans of one role measure. */
+export interface RoleCalls extends CallLabels {
+  readonly spanCount: number;
+  /** The number of those spans that have a parent which the join did not find. */
+  readonly orphanCount: number;
+  readonly nodes: readonly MapNode[];
+  readonly edges: readonly KeyedDurations<Pick<MapEdge, 'from' | 'to'>>[];
+  readonly backends: readonly KeyedDurations<Omit<BackendCalls, keyof CallMetrics>>[];
+}
+
+/** The result of a join, which `CallGraphSum` turns into a graph. */
+export interface JoinedCalls extends Pick<SampledCallGraph, 'firstMs'> {
+  readonly roles: readonly RoleCalls[];
+}
+
+/** Everything that the graph needs from a span, apart from its IDs and times. Spans that agree in it share one role. */
+interface SpanRole extends JoinRole, CallLabels, Omit<Callee, 'service'> {
   /** The system that the spans call or consume from, if they have no address. */
   readonly system: MapNode | null;
   spanCount: number;
+  orphanCount: number;
   /** The durations of the spans that another service called, by the role of the caller. */
   readonly byCaller: Map<SpanRole, HistogramAccumulator>;
   /** The durations of the spans, by the service that handled them. Empty unless they have an address or a system. */
   readonly byCallee: Map<string | null, HistogramAccumulator>;
 }
 
-/** Calls that have the same status and the same sampling weight. */
-interface CallGroup {
-  readonly isError: boolean;
-  readonly weight: number;
-  readonly durations: HistogramAccumulator;
-}
-
 const rowsPerYield = 1_024;
-/**
- * A sample includes every fourth trace of its blocks. Including all traces of fewer blocks would leave more parents
- * outside the sample.
- */
-export const traceSamplingInterval = 4;
 /** The attributes that name a system, with the current name before the deprecated one. */
 export const systemKeys = {
   database: [Buffer.from('db.system.name'), Buffer.from('db.system')],
@@ -134,23 +148,12 @@ interface SelectedColumns extends Pick<Selection, 'verdicts'> {
   readonly classes: ClassColumn;
 }
 
-export interface CallGraphOptions {
-  /** Records the spans of a sample, which `SpanWeights` needs. They must then be added block by block. */
-  readonly sampledSpans?: SampledSpans;
-  /** Returns the last segment of the scan that has spans of a trace. By default, every trace counts as complete. */
-  readonly getLastSegment?: (trace: Fingerprint) => number;
-}
-
 export class CallGraphBuilder {
-  /** The number of distinct spans joined that start in the time range. */
-  spanCount = 0;
-  /** The timestamp of the first block that contains a span in the time range. */
-  firstMs: number | null = null;
   /** The number of roles and histograms, which determines the memory use together with `waitingSpanCount`. */
   counterCount = 0;
-  readonly #visibility: Visibility;
+  /** The timestamp of the first block that contains a span in the time range. */
+  #firstMs: number | null = null;
   readonly #time: TimeRangeNs;
-  readonly #sampledSpans: SampledSpans | null;
   readonly #getLastSegment: (trace: Fingerprint) => number;
   readonly #sources = new WeakMap<BlockScope, { readonly tenant: string; readonly service: string }>();
   readonly #roles: SpanRole[] = [];
@@ -160,12 +163,13 @@ export class CallGraphBuilder {
   /** A view of the buffer of the previous span, which the next span usually shares. */
   #spanView: { readonly bytes: Buffer; readonly view: DataView } | null = null;
 
-  /** Counts the visible spans that start in `time`. */
-  constructor(visibility: Visibility, time: TimeRangeNs, { sampledSpans, getLastSegment }: CallGraphOptions = {}) {
-    this.#visibility = visibility;
+  /**
+   * Counts the spans that start in `time`. `getLastSegment` returns the last segment of the scan that has spans of a
+   * trace. By default, every trace counts as complete.
+   */
+  constructor(time: TimeRangeNs, getLastSegment: (trace: Fingerprint) => number = () => 0) {
     this.#time = time;
-    this.#sampledSpans = sampledSpans ?? null;
-    this.#getLastSegment = getLastSegment ?? (() => 0);
+    this.#getLastSegment = getLastSegment;
   }
 
   /** The number of spans that have been added, but not joined. */
@@ -173,30 +177,22 @@ export class CallGraphBuilder {
     return this.#join.size;
   }
 
-  *add(block: OpenBlock, role: BlockRole): Generator<void, void, void> {
-    const isSampled = (fingerprint: Fingerprint): boolean =>
-      role === 'all' || fingerprint % traceSamplingInterval === 0;
-    yield* visitSelectedTraces(block, this.#visibility, isSampled, (span) => {
-      if (this.#addSpan(span, role !== 'margin')) this.#recordBlockTime(block.timeMs);
-    });
-  }
-
   /** Adds and joins the spans of a whole trace. */
   *addTrace(spans: readonly SpanSlice[]): Generator<void, void, void> {
     yield* visitEachSpan(spans, (scope, bytes, fields) => {
       // Skip placeholders, which only hold the log records of missing spans.
-      if (!isRecordScope(scope)) this.#addSpan({ bytes, fields, scope }, true);
+      if (!isRecordScope(scope)) this.#addSpan({ bytes, fields, scope });
     });
     yield* this.join();
   }
 
-  /** Returns whether the span is counted, which requires `mayCount` and a start in the time range. */
-  #addSpan(span: StoredSpan, mayCount: boolean): boolean {
+  /** Returns whether the span is counted, because it starts in the time range. */
+  #addSpan(span: StoredSpan): boolean {
     const { bytes, fields } = span;
     const { traceIdOffset, spanIdOffset, parentSpanIdOffset, parentSpanIdLength, startNs } = fields;
     if (this.#spanView?.bytes !== bytes) this.#spanView = { bytes, view: toDataView(bytes) };
     const { view } = this.#spanView;
-    const isCounted = mayCount && startNs >= this.#time.fromNs && startNs <= this.#time.toNs;
+    const isCounted = startNs >= this.#time.fromNs && startNs <= this.#time.toNs;
     this.#join.setTrace(bytes, traceIdOffset, this.#getLastSegment(computeFingerprintAt(view, traceIdOffset)));
     this.#join.add(view, spanIdOffset, parentSpanIdLength === spanIdBytes ? parentSpanIdOffset : spanIdOffset);
     this.#join.setDetails(this.#getRole(span), Number(startNs & 0xffff_ffffn), fields.durationNs, isCounted);
@@ -214,7 +210,7 @@ export class CallGraphBuilder {
       const block = PackedBlock.open(pack, index);
       if (block === null) continue;
       const rows = block.getRows();
-      if (addRows(rows)) this.#recordBlockTime(block.timeMs);
+      if (addRows(rows)) this.#firstMs = Math.min(this.#firstMs ?? Infinity, block.timeMs);
       rowCount += rows.end - rows.start;
       if (rowCount < rowsPerYield) continue;
       rowCount = 0;
@@ -235,7 +231,7 @@ export class CallGraphBuilder {
     const addVerbatimSpan = (spanClass: number): boolean => {
       const fields = new SpanFields();
       fields.read(spans, offsets[spanClass] as number, offsets[spanClass + 1] as number);
-      return this.#addSpan({ scope: getScope(scopes, scopeNumbers[spanClass] as number), bytes: spans, fields }, true);
+      return this.#addSpan({ scope: getScope(scopes, scopeNumbers[spanClass] as number), bytes: spans, fields });
     };
     return ({ start, end }) => {
       let hasCounted = false;
@@ -268,10 +264,6 @@ export class CallGraphBuilder {
     };
   }
 
-  #recordBlockTime(timeMs: number): void {
-    this.firstMs = Math.min(this.firstMs ?? timeMs, timeMs);
-  }
-
   #getRole({ scope, bytes, fields }: StoredSpan): SpanRole {
     let source = this.#sources.get(scope);
     if (source === undefined) {
@@ -285,9 +277,8 @@ export class CallGraphBuilder {
     const database = isOutgoing ? readSystemName(bytes, attributes, systemKeys.database) : null;
     const broker = isOutgoing ? readSystemName(bytes, attributes, systemKeys.messaging) : null;
     const isError = statusCode === statusCodes.error;
-    const series = this.#sampledSpans?.getSeries(service, bytes, fields) ?? null;
     // The join treats only spans with the same role as resent copies, so the key includes the tenant.
-    const key = JSON.stringify([tenant, service, kind, isError, address, database, broker, series?.id]);
+    const key = JSON.stringify([tenant, service, kind, isError, address, database, broker]);
     const knownRole = this.#rolesByKey.get(key);
     if (knownRole !== undefined) return knownRole;
     const isClient = kind === spanKind.client;
@@ -301,9 +292,9 @@ export class CallGraphBuilder {
       address,
       database,
       broker,
-      series,
       system: systemName === null ? null : { name: systemName, kind: isClient ? 'database' : 'messaging' },
       spanCount: 0,
+      orphanCount: 0,
       byCaller: new Map(),
       byCallee: new Map(),
     };
@@ -318,10 +309,9 @@ export class CallGraphBuilder {
     return this.#join.join(segment, this.#countSpan);
   }
 
-  readonly #countSpan: JoinVisitor<SpanRole> = (role, durationNs, caller, callee) => {
-    this.spanCount += 1;
+  readonly #countSpan: JoinVisitor<SpanRole> = (role, durationNs, caller, callee, isOrphan) => {
     role.spanCount += 1;
-    if (role.series !== null) this.#sampledSpans?.recordSpan(role.series);
+    if (isOrphan) role.orphanCount += 1;
     if (role.address !== '') this.#addDuration(role.byCallee, callee?.service ?? null, durationNs);
     else if (role.system !== null) this.#addDuration(role.byCallee, null, durationNs);
     if (caller === null || caller.address !== '' || caller.service === role.service) return;
@@ -339,87 +329,32 @@ export class CallGraphBuilder {
     histogram.add(toSingleValueHistogram(durationNs));
   }
 
-  /** `weights` scales the counts if the spans are a sample. The result does not depend on the order of the spans. */
-  result(weights: SpanWeights | null = null): CallGraph {
-    const edges = new CallTable<Pick<MapEdge, 'from' | 'to'>>();
-    const backends = new CallTable<Omit<BackendCalls, keyof CallMetrics>>();
-    const services = new Set<string>();
-    const systems = new Map<string, MapNode>();
-    for (const role of this.#roles) {
-      const { service, kind, isError, address, database, broker, system } = role;
-      const toGroup = (durations: HistogramAccumulator, roles: readonly SpanRole[]): CallGroup => ({
-        isError,
-        durations,
-        weight: weights?.getCallWeight(roles.flatMap(({ series }) => series ?? [])) ?? 1,
-      });
-      if (role.spanCount > 0) services.add(service);
-      for (const [caller, durations] of role.byCaller) {
-        services.add(caller.service);
-        edges.add({ from: caller.service, to: service }, toGroup(durations, [caller, role]));
-      }
-      for (const [callee, durations] of role.byCallee) {
-        const group = toGroup(durations, [role]);
-        if (system === null) {
-          const call = { caller: service, kind: spanKinds[kind] ?? 'unspecified', address };
-          backends.add({ ...call, service: callee, database, broker }, group);
-          continue;
-        }
-        systems.set(system.name, system);
-        const [from, to] = kind === spanKind.consumer ? [system.name, service] : [service, system.name];
-        edges.add({ from, to }, group);
-      }
-    }
-    const isSample = weights !== null;
-    const activeEdges = edges.list(isSample);
-    const activeNames = new Set(activeEdges.flatMap(({ from, to }) => [from, to]));
-    // A service and a system with the same name share one node, whose kind is `service`.
-    const nodes = [...new Set([...services, ...systems.keys()])]
-      .filter((name) => !isSample || activeNames.has(name))
-      .toSorted()
-      .map((name): MapNode => (services.has(name) ? { name, kind: 'service' } : (systems.get(name) as MapNode)));
-    return { nodes, edges: activeEdges, backends: backends.list(isSample) };
+  result(): JoinedCalls {
+    return { roles: this.#roles.filter(({ spanCount }) => spanCount > 0).map(toRoleCalls), firstMs: this.#firstMs };
   }
+}
+
+function toRoleCalls(role: SpanRole): RoleCalls {
+  const { service, kind, isError, address, database, broker, system, spanCount, orphanCount } = role;
+  const edges = Array.from(role.byCaller, ([caller, durations]) => ({
+    key: { from: caller.service, to: service },
+    durations,
+  }));
+  const nodes = [service, ...edges.map(({ key }) => key.from)].map((name): MapNode => ({ name, kind: 'service' }));
+  const backends: RoleCalls['backends'][number][] = [];
+  for (const [callee, durations] of role.byCallee)
+    if (system === null) {
+      const call = { caller: service, kind: spanKinds[kind] ?? 'unspecified', address };
+      backends.push({ key: { ...call, service: callee, database, broker }, durations });
+    } else {
+      const key = kind === spanKind.consumer ? { from: system.name, to: service } : { from: service, to: system.name };
+      nodes.push(system);
+      edges.push({ key, durations });
+    }
+  return { service, kind, isError, address, spanCount, orphanCount, nodes, edges, backends };
 }
 
 const toWords = (ns: bigint): readonly [number, number] => [Number(ns >> 32n), Number(ns & 0xffff_ffffn)];
-
-/** Sums the calls that have equal keys. */
-class CallTable<Key extends object> {
-  readonly #rows = new Map<string, { readonly key: Key; readonly groups: CallGroup[] }>();
-
-  add(key: Key, group: CallGroup): void {
-    const id = JSON.stringify(key);
-    const row = this.#rows.get(id) ?? { key, groups: [] };
-    this.#rows.set(id, row);
-    row.groups.push(group);
-  }
-
-  /** Returns the rows in key order. A sample also includes spans outside the time range, whose weight is zero. */
-  list(isSample: boolean): (Key & CallMetrics)[] {
-    return [...this.#rows]
-      .toSorted(([a], [b]) => (a < b ? -1 : 1))
-      .map(([, { key, groups }]) => ({ ...key, ...sumGroups(groups), ...(isSample ? { about: true as const } : {}) }))
-      .filter(({ calls }) => calls > 0);
-  }
-}
-
-function sumGroups(groups: readonly CallGroup[]): CallMetrics {
-  let [calls, errors] = [0, 0];
-  const coarseDurations: number[] = [];
-  const fineDurations = new HistogramAccumulator();
-  for (const { isError, weight, durations } of groups) {
-    const { longestNs, buckets } = durations;
-    const counts = durations.counts.map((count) => weight * count);
-    fineDurations.add({ longestNs, buckets, counts });
-    for (const [index, count] of counts.entries()) {
-      addToBucket(coarseDurations, toCoarseBucket(buckets[index] as number), count);
-      calls += count;
-      if (isError) errors += count;
-    }
-  }
-  // Round only the sums, because weights are fractional.
-  return scaleCallMetrics({ calls, errors, durations: coarseDurations, fineDurations }, 1);
-}
 
 /** Returns the names of the nodes within `hops` edges of `center`. */
 export function findNearbyNodes(

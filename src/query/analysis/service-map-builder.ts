@@ -1,7 +1,7 @@
 /**
  * Builds the service map. A dependency consists of all calls of one service to one address. Its counts come from
- * rollups, so they are exact. Calls without an address come from the call graph. An exact call graph also determines
- * which services or systems are behind each address. With a sampled one, callee-resolver.ts determines them.
+ * rollups, so they are exact. Calls without an address come from the call graph, which also determines which
+ * services or systems are behind each address.
  */
 import { mergeDurations } from '../../common/duration-histogram.ts';
 import type { MapEdge, MapNode } from '../../common/api-types.ts';
@@ -12,10 +12,9 @@ import { addToBucket, sumCounts } from '../counts.ts';
 import { formatSpanQuery } from '../language/format-query.ts';
 import { spanKinds } from '../language/keywords.ts';
 import { type SpanCondition, listConjuncts, matchName, combineOperands } from '../language/query.ts';
-import type { SampledCallGraph } from './call-graph-sampler.ts';
 import {
   type BackendCalls,
-  type Callee,
+  type SampledCallGraph,
   type CallGraph,
   findNearbyNodes,
   addCallMetrics,
@@ -34,10 +33,6 @@ export interface MapDependency {
 /** Whether the call graph has the callee of every call. */
 export const hasExactBackends = ({ backends }: MapDependency): boolean =>
   backends.length > 0 && backends.every(({ about }) => about !== true);
-
-export interface ResolvedDependency extends MapDependency {
-  readonly callees: readonly Callee[];
-}
 
 /** The nodes within `hops` edges of the node `at`, in either direction. A null `at` selects the whole map. */
 export interface Neighborhood {
@@ -74,12 +69,12 @@ const withService = (service: string, condition: SpanCondition): SpanCondition =
 });
 
 interface PendingEdge extends Pick<MapEdge, 'from' | 'to'> {
-  readonly dependencies: ResolvedDependency[];
+  readonly dependencies: MapDependency[];
 }
 
 export function buildServiceMap(
   allSeries: readonly CallSeries[],
-  dependencies: readonly ResolvedDependency[],
+  dependencies: readonly MapDependency[],
   callGraph: CallGraph,
   { at: center, hops }: Neighborhood,
 ): CallGraph & { readonly hasMore: boolean } {
@@ -120,23 +115,23 @@ export function buildServiceMap(
 
 /**
  * Returns the node that a dependency points to and, if several services are behind the address, the fraction of the
- * callees that each one accounts for.
+ * calls that each one received.
  */
 function resolveTarget(
-  { series: { name: caller, to: address = '', kind }, callees }: ResolvedDependency,
+  { series: { name: caller, to: address = '', kind }, backends: callees }: MapDependency,
   isService: (name: string) => boolean,
 ): { readonly node: MapNode; readonly backends: ReadonlyMap<string, number> } {
   const noBackends = new Map<string, number>();
   const broker = callees.find((callee) => callee.broker !== null)?.broker ?? null;
   if (kind === 'producer' || kind === 'consumer')
     return { node: createSystemNode('messaging', address, broker, isService), backends: noBackends };
-  const serviceNames = callees.flatMap(({ service }) => service ?? []);
-  const services = Map.groupBy(serviceNames, (name) => name);
+  const served = callees.filter(({ service }) => service !== null);
+  const services = Map.groupBy(served, ({ service }) => service as string);
   const [firstService] = services.keys();
   if (firstService !== undefined && services.size === 1)
     return { node: { name: firstService, kind: 'service' }, backends: noBackends };
   const nodeName = formatAddressNodeName(caller, address);
-  const backendFractions = new Map([...services].map(([name, { length }]) => [name, length / serviceNames.length]));
+  const backendFractions = new Map([...services].map(([name, own]) => [name, countCalls(own) / countCalls(served)]));
   if (backendFractions.size > 0) {
     // The service with the same name would otherwise appear to call itself and the other backends.
     const name = services.has(nodeName) ? `${nodeName} (address)` : nodeName;
@@ -167,7 +162,7 @@ const isLoopback = (address: string): boolean =>
   /^(localhost|127\.[\d.]+|::1|\[::1\]|0\.0\.0\.0)(:\d+)?$/.test(address);
 
 function toEdge({ from, to, dependencies }: PendingEdge): MapEdge {
-  const service = (dependencies[0] as ResolvedDependency).series.name;
+  const service = (dependencies[0] as MapDependency).series.name;
   const conditions = dependencies.map(({ condition }) => condition);
   const query = formatSpanQuery(withService(service, combineOperands('or', conditions)));
   return {
@@ -207,6 +202,7 @@ function createBackendEdges(dependency: MapDependency, from: string, to: string,
   return [{ about: true, from, to, ...metrics, errors }];
 }
 
+const countCalls = (backends: readonly BackendCalls[]): number => sumCounts(backends.map(({ calls }) => calls));
 const countErrors = (backends: readonly BackendCalls[]): number => sumCounts(backends.map(({ errors }) => errors));
 
 /** Merges the edges between the same pair of nodes, and sorts them by descending calls. */

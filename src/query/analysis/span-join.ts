@@ -16,8 +16,17 @@ export interface JoinRole {
   readonly isCallee: boolean;
 }
 
-/** `caller` is the role of the span's parent, and `callee` that of the nearest descendant that handled the call. */
-export type JoinVisitor<Role> = (role: Role, durationNs: number, caller: Role | null, callee: Role | null) => void;
+/**
+ * `caller` is the role of the span's parent, and `callee` that of the nearest descendant that handled the call. An
+ * orphan has a parent that the join did not find.
+ */
+export type JoinVisitor<Role> = (
+  role: Role,
+  durationNs: number,
+  caller: Role | null,
+  callee: Role | null,
+  isOrphan: boolean,
+) => void;
 
 // The words of a row. A key is a span ID combined with a 64-bit hash of the trace ID. A root has its own key as its
 // parent.
@@ -251,6 +260,7 @@ class SpanLinks<Role extends JoinRole> {
       this.#durationsNs[row] as number,
       parent === noRow ? null : this.#getRole(parent),
       this.#calleeDepths[row] === 0 ? null : this.#getRole(this.#callees[row] as number),
+      parent === noRow && !this.#hasKey(row, wordsPerRow * row + parentKeyWord),
     );
   }
 

@@ -17,7 +17,7 @@ import { computeCompleteFromMs } from '../../../src/query/scan/rollups.ts';
 import type { ReadView, RollupWindow } from '../../../src/query/read-view.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { spanKinds } from '../../../src/query/language/keywords.ts';
-import { CallGraphSampler } from '../../../src/query/analysis/call-graph-sampler.ts';
+import { CallGraphScanner } from '../../../src/query/analysis/call-graph-scan.ts';
 import { getDistinguishingAddress } from '../../../src/otlp/peer-address.ts';
 import { type SpanHistogram, computeSpanHistogram } from '../../../src/query/statistics/span-histogram.ts';
 import { getStepsEndMs, createStepsBetween, createStepsWithin } from '../../../src/query/scan/time-steps.ts';
@@ -500,12 +500,12 @@ describe('attribute listings', () => {
     stringValue ?? intValue ?? String(boolValue ?? doubleValue);
 });
 
-describe('sampling of calls whose client span has no server address', () => {
+describe('calls whose client span has no server address', () => {
   const serviceBySpan = new Map(allSpans.map((span) => [`${span.traceId} ${getSpanId(span)}`, getSpanService(span)]));
 
   test('finds the calls between two services, and the calls to databases', async () => {
     const range = { fromNs: 0n, toNs: starts.at(-1) as bigint };
-    const { nodes, edges, sample } = await new CallGraphSampler().sample(createTestView(windows), range);
+    const { nodes, edges = [], sample } = (await new CallGraphScanner().scan(createTestView(windows), range)) ?? {};
     expect(sample).toEqual({ spans: allSpans.length, of: allSpans.length });
     // The calls of these spans are already counted in rollups.
     const spansWithAddress = new Set(

@@ -4,11 +4,8 @@ import { limits } from '../../../src/common/limits.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { runSync } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
-import {
-  CallGraphSampler,
-  mergeCallGraphs,
-  type SampledCallGraph,
-} from '../../../src/query/analysis/call-graph-sampler.ts';
+import { mergeCallGraphs } from '../../../src/query/analysis/call-graph-merge.ts';
+import type { SampledCallGraph } from '../../../src/query/analysis/call-graph.ts';
 import { CallGraphScanner } from '../../../src/query/analysis/call-graph-scan.ts';
 import type { PackSource, ReadView, RollupWindow } from '../../../src/query/read-view.ts';
 import { allTime, type TimeRangeNs } from '../../../src/query/time-range.ts';
@@ -229,8 +226,8 @@ function expectSentCalls(
   expect(sample).toEqual({ spans: spanCount, of: spanCount });
 }
 
-const { exactMapSpansMax } = limits;
-afterEach(() => void Object.assign(limits, { exactMapSpansMax }));
+const { exactMapSpansMax, mapSliceSpans } = limits;
+afterEach(() => void Object.assign(limits, { exactMapSpansMax, mapSliceSpans }));
 
 test.each([
   { title: 'all spans', time: allTime, services: null },
@@ -284,7 +281,8 @@ test('gives up well before a deadline that it cannot meet', async () => {
   expect(readCount).toBeLessThan(0.6 * entries.length);
 });
 
-test('limits the number of concurrent scans', async () => {
+test('limits the number of concurrent scans that are larger than a slice', async () => {
+  Object.assign(limits, { mapSliceSpans: 100 });
   const scanner = new CallGraphScanner();
   const view = createTestView(packed.slice(0, 1));
   const graphs = await Promise.all(
@@ -292,12 +290,6 @@ test('limits the number of concurrent scans', async () => {
   );
   expect(graphs.filter((graph) => graph === null)).toHaveLength(1);
   expect(await scanner.scan(view, allTime)).toEqual(graphs[0]);
-});
-
-test('the sampler finds the same calls if it reads every block', async () => {
-  expect(await new CallGraphSampler(Infinity).sample(createTestView(mixed), allTime)).toEqual(
-    await scan(createTestView(packed)),
-  );
 });
 
 test('a gateway keeps the counts of its cells exact only if no trace is split and no cell estimated them', async () => {

@@ -4,14 +4,12 @@ import { recordScopeMarker } from '../../../src/otlp/logs/stored-record.ts';
 import { runSync } from '../../../src/platform/executor.ts';
 import { CallGraphBuilder } from '../../../src/query/analysis/call-graph.ts';
 import { allTime } from '../../../src/query/time-range.ts';
-import { Visibility } from '../../../src/query/visibility.ts';
 import { encodeSpanFields } from '../../otlp/bytes.ts';
 
 test('the placeholder for the log records of a missing span is not counted, and adds no service', () => {
   const bytes = encodeSpanFields();
   const scope = { resourceBytes: new Uint8Array(0), scopeBytes: recordScopeMarker };
-  const builder = new CallGraphBuilder(Visibility.all, allTime);
+  const builder = new CallGraphBuilder(allTime);
   runSync(builder.addTrace([{ scope, bytes, start: 0, end: bytes.length }]));
-  expect(builder.spanCount).toBe(0);
-  expect(builder.result().nodes).toEqual([]);
+  expect(builder.result().roles).toEqual([]);
 });

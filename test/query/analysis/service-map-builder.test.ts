@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { toSingleValueHistogram } from '../../../src/common/duration-histogram.ts';
 import { findDependencies, buildServiceMap } from '../../../src/query/analysis/service-map-builder.ts';
-import type { Callee, CallGraph } from '../../../src/query/analysis/call-graph.ts';
+import type { BackendCalls } from '../../../src/query/analysis/call-graph.ts';
 import type { CallSeries } from '../../../src/query/statistics/call-rates.ts';
 
 /** Returns a series of two steps with `calls + 1` calls in total, one of which failed. */
@@ -13,22 +13,21 @@ const createSeries = (name: string, kind: string, to: string, calls: number): Ca
   durations: [[0, calls], [1]],
   fineDurations: [toSingleValueHistogram(2), null],
 });
-const unknownCallee: Callee = { service: null, database: null, broker: null };
+const sampledCall: BackendCalls = {
+  ...{ caller: '', kind: '', address: '', service: null, database: null, broker: null },
+  ...{ about: true, calls: 1, errors: 0, durations: [], fineDurations: toSingleValueHistogram(2) },
+};
 const wholeMap = { at: null, hops: 1 };
 
 function buildMap(
   series: readonly CallSeries[],
-  calleesByAddress: Readonly<Record<string, readonly Partial<Callee>[]>>,
-  callGraph: CallGraph = { nodes: [], edges: [] },
+  calleesByAddress: Readonly<Record<string, readonly Partial<BackendCalls>[]>>,
 ): ReturnType<typeof buildServiceMap> {
-  const dependencies = findDependencies(series, callGraph.backends).map((dependency) => {
-    const callees = (calleesByAddress[dependency.series.to ?? ''] ?? []).map((callee) => ({
-      ...unknownCallee,
-      ...callee,
-    }));
-    return { ...dependency, callees };
-  });
-  return buildServiceMap(series, dependencies, callGraph, wholeMap);
+  const dependencies = findDependencies(series).map((dependency) => ({
+    ...dependency,
+    backends: (calleesByAddress[dependency.series.to ?? ''] ?? []).map((callee) => ({ ...sampledCall, ...callee })),
+  }));
+  return buildServiceMap(series, dependencies, { nodes: [], edges: [] }, wholeMap);
 }
 
 const formatEdges = ({ edges }: ReturnType<typeof buildServiceMap>): string[] =>
@@ -48,15 +47,26 @@ test('places services that share an address behind that address, with estimated 
   expect(map.nodes).toContainEqual({ name: 'a', kind: 'service' });
 });
 
+test('divides the calls of an address as the estimate does', () => {
+  const proxy = [
+    { service: 'a', calls: 90 },
+    { service: 'b', calls: 10 },
+    { service: null, calls: 100 },
+  ];
+  expect(formatEdges(buildMap([createSeries('web', 'client', 'proxy', 199)], { proxy }))).toEqual([
+    'web > proxy: 200',
+    'proxy > a: about 180',
+    'proxy > b: about 20',
+  ]);
+});
+
 test('attributes the errors of an address to the backends that failed in the sample', () => {
   const series = { ...createSeries('web', 'client', 'proxy', 99), errors: [30, 0] };
-  const call = { ...unknownCallee, caller: 'web', kind: 'client', address: 'proxy', about: true as const };
-  const metrics = { calls: 8, durations: [], fineDurations: toSingleValueHistogram(2) };
-  const backends = [
-    { ...call, ...metrics, service: 'a', errors: 0 },
-    { ...call, ...metrics, service: 'b', errors: 4 },
+  const proxy = [
+    { service: 'a', calls: 8, errors: 0 },
+    { service: 'b', calls: 8, errors: 4 },
   ];
-  const map = buildMap([series], { proxy: [{ service: 'a' }, { service: 'b' }] }, { nodes: [], edges: [], backends });
+  const map = buildMap([series], { proxy });
   expect(map.edges).toMatchObject([
     { to: 'proxy', calls: 100, errors: 30 },
     { to: 'a', about: true, calls: 50, errors: 0 },

@@ -204,8 +204,16 @@ test('a map with too many spans for one scan reads all of them, in parts', async
   const { exactMapSpansMax } = limits;
   Object.assign(limits, { exactMapSpansMax: 100 });
   onTestFinished(() => void Object.assign(limits, { exactMapSpansMax }));
-  const { result } = await cluster.scheduler.complete(
-    reads.runLong(control, ({ statistics }) => statistics.findUnaddressedCalls(null, lastHour)),
-  );
-  expect(result).toMatchObject({ sample: { spans: 132, of: 132 }, edges: [{ to: 'bank', calls: 60, about: true }] });
+  const scan = () =>
+    cluster.scheduler.complete(
+      reads.runLong(control, ({ statistics }) => statistics.findUnaddressedCalls(null, lastHour)),
+    );
+  const { result } = await scan();
+  expect(result).toMatchObject({ sample: { spans: 132, of: 132 }, edges: [{ to: 'bank', calls: 60 }] });
+  expect(result.edges[0]?.about).toBeUndefined();
+  // The two spans of this call are in different parts.
+  const child = { ...createSpan(200, {}, 59), spanId: toSpanId(0), parentSpanId: toSpanId(200) };
+  await cluster.send(node, [createSpan(200, {}, 0)]);
+  await cluster.send(node, [{ ...child, resource: createResource('bank') }]);
+  expect((await scan()).result.edges).toMatchObject([{ to: 'bank', calls: 60, about: true }]);
 });

@@ -26,10 +26,20 @@ test('places callers above their callees on a narrow screen', () => {
   expect(map.width).toBeLessThan(layOutMap(shop.nodes, shop.edges).width);
 });
 
+test('widens only the column of a long name, and spreads a small map over the page', () => {
+  const name = 'productcatalogservice-canary';
+  const { nodes, edges } = parseTestMap(`web>${name} web>a web>b web>c`);
+  const map = layOutMap(nodes, edges);
+  const widths = new Map(map.nodes.map((node) => [node.name, node.width]));
+  expect(widths.get(name)).toBeGreaterThan(8 * name.length);
+  expect(widths.get('web')).toBeLessThan(100);
+  expect(map.height).toBeGreaterThan(8 * map.nodeHeight);
+});
+
 const hub = parseTestMap(Array.from({ length: 150 }, (_, index) => `hub>s${index}`).join(' '));
 
 /** Lists the overlapping nodes, and the edges that pass behind a node. */
-function findOverlaps({ nodes, edges, nodeWidth, nodeHeight }: PlacedMap): string[] {
+function findOverlaps({ nodes, edges, nodeHeight }: PlacedMap): string[] {
   const isApart = (a: number, b: number, minDistance: number): boolean => Math.abs(a - b) >= minDistance - 0.01;
   const pairs = nodes.flatMap((a, index) => nodes.slice(index + 1).map((b) => [a, b] as const));
   const hidden = edges.flatMap(({ from, to, points }) =>
@@ -37,13 +47,13 @@ function findOverlaps({ nodes, edges, nodeWidth, nodeHeight }: PlacedMap): strin
       const start = points[index] ?? end;
       const [x, y] = [(start.x + end.x) / 2, (start.y + end.y) / 2];
       return nodes
-        .filter((node) => !isApart(node.x, x, nodeWidth / 2) && !isApart(node.y, y, nodeHeight / 2))
+        .filter((node) => !isApart(node.x, x, node.width / 2) && !isApart(node.y, y, nodeHeight / 2))
         .map(({ name }) => `${name} hides ${from}>${to}`);
     }),
   );
   return [
     ...pairs
-      .filter(([a, b]) => !isApart(a.x, b.x, nodeWidth) && !isApart(a.y, b.y, nodeHeight))
+      .filter(([a, b]) => !isApart(a.x, b.x, (a.width + b.width) / 2) && !isApart(a.y, b.y, nodeHeight))
       .map(([a, b]) => `${a.name} is on ${b.name}`),
     ...hidden,
   ];

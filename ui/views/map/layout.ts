@@ -11,7 +11,9 @@ export interface Point {
   readonly y: number;
 }
 
-export interface PlacedNode extends MapNode, Point {}
+export interface PlacedNode extends MapNode, Point {
+  readonly width: number;
+}
 export interface PlacedEdge extends MapEdge, Point {
   /** From caller to callee. The edge's own `x` and `y` are the position of its label. */
   readonly points: readonly Point[];
@@ -22,8 +24,6 @@ export interface PlacedMap {
   readonly edges: readonly PlacedEdge[];
   readonly width: number;
   readonly height: number;
-  /** All nodes have the same size. */
-  readonly nodeWidth: number;
   readonly nodeHeight: number;
   /** Whether the layout runs from top to bottom. */
   readonly isTall: boolean;
@@ -49,12 +49,15 @@ interface LayoutStyle {
 
 const minNodeWidthPx = 96;
 const marginPx = 4;
+/** A small, wide map is stretched toward this height, so that it uses the page and its edges are easier to follow. */
+const targetHeightPx = 520;
+const maxStretch = 2;
 const layoutStyles = {
   wide: {
     detailed: {
       charWidth: 8.2,
       namePadding: 34,
-      maxWidth: 184,
+      maxWidth: 260,
       nodeHeight: 36,
       nodeGap: 10,
       layerGap: 34,
@@ -116,31 +119,36 @@ export function layOutMap(nodes: readonly MapNode[], edges: readonly MapEdge[], 
   const isDetailed = edges.length <= maxLabeledEdges[orientation];
   const style: LayoutStyle = layoutStyles[orientation][isDetailed ? 'detailed' : 'dense'];
   const { nodeHeight, label, layerGap, line } = style;
-  const maxNameLength = nodes.reduce((max, { name }) => Math.max(max, name.length), 0);
-  const nodeWidth = Math.round(
-    Math.min(style.maxWidth, Math.max(minNodeWidthPx, style.namePadding + style.charWidth * maxNameLength)),
-  );
-  const nodeSize = { width: nodeWidth, height: nodeHeight };
+  const measureNodes = (items: readonly MapNode[]) => {
+    const maxNameLength = items.reduce((max, { name }) => Math.max(max, name.length), 0);
+    const width = Math.min(style.maxWidth, style.namePadding + style.charWidth * maxNameLength);
+    return { width: Math.round(Math.max(minNodeWidthPx, width)), height: nodeHeight };
+  };
+  const nodeSize = measureNodes(nodes);
   const crossAxis = isTall ? 'width' : 'height';
   const sizes = { node: nodeSize[crossAxis] + style.nodeGap, line, label: label?.[crossAxis] ?? null };
   const graph = buildLayeredGraph(nodes, edges, sizes, getMaxLayerSize(nodes.length, isTall));
   arrangeLayers(graph.layers);
 
   const mainAxis = isTall ? 'height' : 'width';
+  const getVertex = ({ name }: MapNode): LayoutVertex => graph.nodes.get(name) as LayoutVertex;
+  // Each column of a wide map is only as wide as its own names.
+  const nodesByLayer = Map.groupBy(nodes, (node) => getVertex(node).layer);
+  const getNodeSize = (layer: number) => (isTall ? nodeSize : measureNodes(nodesByLayer.get(layer) ?? []));
   let end = marginPx - layerGap;
   const layerExtents = graph.layers.map((_, layer) => {
     const start = end + layerGap;
-    end = start + (layer % 2 === 1 && label !== null ? label : nodeSize)[mainAxis];
+    end = start + (layer % 2 === 1 && label !== null ? label : getNodeSize(layer))[mainAxis];
     return { start, middle: (start + end) / 2, end };
   });
+  const packedSize = Math.max(0, ...graph.layers.flat().map(({ position, size }) => position + size / 2));
+  const stretch = isTall ? 1 : Math.max(1, Math.min(maxStretch, targetHeightPx / packedSize));
   const toPoint = ({ layer, position }: LayoutVertex, side: keyof LayerExtent): Point => {
-    const [x, y] = [layerExtents[layer]?.[side] ?? 0, marginPx + position];
+    const [x, y] = [layerExtents[layer]?.[side] ?? 0, marginPx + stretch * position];
     return isTall ? { x: y, y: x } : { x, y };
   };
-  const crossAxisSize =
-    2 * marginPx + Math.max(0, ...graph.layers.flat().map(({ position, size }) => position + size / 2));
+  const crossAxisSize = 2 * marginPx + stretch * packedSize;
   return {
-    nodeWidth,
     nodeHeight,
     isTall,
     isDetailed,
@@ -148,7 +156,8 @@ export function layOutMap(nodes: readonly MapNode[], edges: readonly MapEdge[], 
     height: isTall ? end + marginPx : crossAxisSize,
     nodes: nodes.map((mapNode) => ({
       ...mapNode,
-      ...toPoint(graph.nodes.get(mapNode.name) as LayoutVertex, 'middle'),
+      ...toPoint(getVertex(mapNode), 'middle'),
+      width: getNodeSize(getVertex(mapNode).layer).width,
     })),
     edges: graph.routes.map(({ edge, vertices }) => {
       const [firstVertex, ...middle] = vertices as [LayoutVertex, ...LayoutVertex[]];

@@ -110,6 +110,7 @@ export function MapGraph({
                 style={{ color: getEdgeColor(edge, isHighlighted(edge) ? 'quiet' : 'bar') }}
               >
                 <path
+                  class={edge.about === true ? 'estimate' : ''}
                   d={buildEdgePath(edge.points, map.isTall)}
                   style={{ strokeWidth: `${minWidth + (maxWidth - minWidth) * Math.sqrt(edge.calls / maxCalls)}px` }}
                 />
@@ -155,9 +156,9 @@ export function MapGraph({
   );
 }
 
-const toBoxStyle = ({ x, y }: PlacedNode, { nodeWidth, nodeHeight }: PlacedMap) => ({
-  left: `${x - nodeWidth / 2}px`,
+const toBoxStyle = ({ x, y, width }: PlacedNode, { nodeHeight }: PlacedMap) => ({
+  left: `${x - width / 2}px`,
   top: `${y - nodeHeight / 2}px`,
-  width: `${nodeWidth}px`,
+  width: `${width}px`,
   height: `${nodeHeight}px`,
 });

@@ -3,7 +3,7 @@ import type { MapEdge } from '../../../src/common/api-types.ts';
 import { pluralize } from '../../format.ts';
 import { findWorstEdge } from './edge-severity.ts';
 import { formatFailures, formatPercent, isComplete } from '../services/rates.ts';
-import { describeMapSample, isSampledMap, type ServiceMap, type TimedServiceMap } from './service-map.ts';
+import { describeMapSample, isExactMap, isSampledMap, type ServiceMap, type TimedServiceMap } from './service-map.ts';
 import { formatNodeName, NodeName } from './edge-description.tsx';
 import type { Subgraph } from './subgraph.ts';
 
@@ -44,16 +44,17 @@ export function MapHeadline({ map, subgraph }: { readonly map: TimedServiceMap; 
   );
 }
 
+/** Explains why a map is not exact. */
+export const describeEstimate = (map: ServiceMap): string =>
+  isSampledMap(map)
+    ? `Estimated from ${describeMapSample(map)}, so rare calls and failures may be missing.`
+    : 'Not all calls were examined, so calls and failures may be missing.';
+
 /** Describes edges without failures. Only exact and complete counts prove that no call failed. */
 export function describeHealthyEdges(map: ServiceMap, edges: readonly MapEdge[]): string {
-  if (isSampledMap(map)) return describeSampling(map);
-  const isExact = isComplete(map) && edges.every(({ about: isEstimate }) => isEstimate !== true);
-  if (!isExact) return 'Not all calls were examined, so calls and failures may be missing.';
+  if (!isExactMap({ ...map, edges: [...edges] })) return 'Failures may have been missed.';
   return edges.length === 0 ? 'No calls between services were found.' : 'None of the calls on this map failed.';
 }
-
-const describeSampling = (map: ServiceMap): string =>
-  `The map is partly based on ${describeMapSample(map)}, so calls and failures may be missing.`;
 
 /** Returns `25% of calls`, `1 of 3 calls` or `An estimated 25% of calls`. */
 export const describeEdgeFailures = (map: ServiceMap, { errors, calls, about: isEstimate }: MapEdge): string =>
@@ -76,7 +77,6 @@ export function WorstEdge(props: {
         <>
           <a href={buildFailedLink(edge)}>{describeEdgeFailures(map, edge)}</a> from <NodeName name={edge.from} /> to{' '}
           <NodeName name={edge.to} /> failed.
-          {isSampledMap(map) ? <span class="quiet"> {describeSampling(map)}</span> : null}
         </>
       )}
     </p>

@@ -18,7 +18,6 @@ import { Legend } from '../../shared/legend.tsx';
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
 import { SegmentedControl } from '../../shared/segmented-control.tsx';
 import { QueryProgress } from '../../shared/query-progress.tsx';
-import { useLongQuery } from '../../shared/use-long-query.ts';
 import { NoSpans } from '../services/no-spans.tsx';
 import { buildServiceLink } from '../services/service-link.ts';
 import { getEdgeSeverity } from './edge-severity.ts';
@@ -26,8 +25,9 @@ import { MapGraph } from './map-graph.tsx';
 import { EdgeTable } from './edge-table.tsx';
 import { findServices } from './find-service.ts';
 import { layOutMap, maxLabeledEdges, type PlacedEdge } from './layout.ts';
-import { MapHeadline, WorstEdge } from './map-headline.tsx';
-import { countUnattributedCalls, fetchMap, getEdgeKey, type TimedServiceMap } from './service-map.ts';
+import { describeEstimate, MapHeadline, WorstEdge } from './map-headline.tsx';
+import { countUnattributedCalls, getEdgeKey, isExactMap, isSampledMap, type TimedServiceMap } from './service-map.ts';
+import { useServiceMap } from './use-service-map.ts';
 import { EdgeDescription, NodeName } from './edge-description.tsx';
 import { findBusiestService, selectSubgraph, type Subgraph } from './subgraph.ts';
 import { buildEdgeQuery } from './edge-query.ts';
@@ -48,19 +48,18 @@ export function MapView() {
   const { at: centerName, find: searchText = '' } = parameters;
   const hops = parseHops(parameters['hops']);
   const isNarrow = isNarrowScreen.value;
-  const fullMapRequest = useLongQuery<TimedServiceMap>(
+  const fullMapRequest = useServiceMap(
     period.key,
-    (control, onPartial) => fetchMap(period, {}, control, onPartial),
+    period,
+    {},
     { keepsPrevious: true, isIncomplete: ({ nodes }) => nodes.length === 0 && period.last !== null },
   );
   // Only a map too large for one response needs another request when the center changes.
   const isTruncated = fullMapRequest.value?.more === true && centerName !== undefined;
-  const neighborhoodRequest = useLongQuery<TimedServiceMap>(
-    isTruncated ? `${period.key} ${hops} ${centerName}` : null,
-    (control, onPartial) => fetchMap(period, { at: centerName, hops }, control, onPartial),
-  );
-  const { value, error, retry, isCancelled } = isTruncated ? neighborhoodRequest : fullMapRequest;
-  const progress = <QueryProgress queries={[fullMapRequest, neighborhoodRequest]} />;
+  const neighborhoodKey = isTruncated ? `${period.key} ${hops} ${centerName}` : null;
+  const neighborhoodRequest = useServiceMap(neighborhoodKey, period, { at: centerName, hops });
+  const { value, error, retry, isCancelled, scanAll } = isTruncated ? neighborhoodRequest : fullMapRequest;
+  const progress = <QueryProgress queries={[...fullMapRequest.queries, ...neighborhoodRequest.queries]} />;
   const subgraph = useMemo(
     (): Subgraph | null => (value === null ? null : selectSubgraph(value, centerName ?? null, hops)),
     [value, centerName, hops],
@@ -156,7 +155,9 @@ export function MapView() {
     [];
   const buildNodeLink = (name: string): string =>
     name === subgraph?.center && getKind(name) === 'service' ? buildServiceLink(name) : buildCenterLink(name);
+  const hasEstimates = subgraph?.edges.some(({ about }) => about === true) === true;
   const allServicesLink = <a href={buildCenterLink(null)}>All services</a>;
+  const scanButton = scanAll === null ? null : <button onClick={scanAll}>Scan all spans</button>;
   if (value === null || subgraph === null)
     return (
       <div class="page">
@@ -167,6 +168,7 @@ export function MapView() {
         ) : (
           <ErrorMessage error={error} retry={retry} />
         )}
+        {scanButton === null ? null : <div class="toolbar">{scanButton}</div>}
       </div>
     );
   return (
@@ -182,6 +184,12 @@ export function MapView() {
       </PageHeader>
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       {progress}
+      {scanAll === null && !isSampledMap(value) ? null : (
+        <div class="notice toolbar quiet">
+          {isExactMap(value) ? null : <span>{describeEstimate(value)}</span>}
+          {scanButton}
+        </div>
+      )}
       {subgraph.nodes.length === 0 ? (
         <NoSpans coverage={value} />
       ) : (
@@ -208,24 +216,22 @@ export function MapView() {
               <p role="status">
                 {searchText !== '' ? (
                   <MatchSummary names={matchingNodes.map(({ name }) => name)} find={searchText} />
-                ) : isTable ? (
-                  <span class="quiet">Select a name to focus on it, or a rate to view its traces.</span>
-                ) : (
-                  <SelectionSummary {...{ map: value, node, edge, center: subgraph.center, buildEdgeLink }} />
+                ) : isTable ? null : (
+                  <SelectionSummary {...{ map: value, node, edge, buildEdgeLink }} />
                 )}
               </p>
-              {isTable ? null : <Legend items={legendItems} />}
+              {isTable ? null : <Legend items={hasEstimates ? [...legendItems, estimateLegendItem] : legendItems} />}
             </footer>
           </Card>
-          <p class="footnote">
-            Calls are identified by the address that the caller records, or else by parent spans.
-            {subgraph.edges.some(({ about: isEstimate }) => isEstimate === true)
-              ? ' Numbers with ~ are estimates.'
-              : ''}
-            {value.more === true ? ' The map is incomplete: focus on one service, or choose a shorter time range.' : ''}
-            {value.summarisedFrom == null ? '' : ' Older spans are still being counted.'}
-            {value.more === true || value.summarisedFrom != null ? <GapsLink /> : null}
-          </p>
+          {value.more !== true && value.summarisedFrom == null ? null : (
+            <p class="footnote">
+              {value.more === true
+                ? 'The map is incomplete: focus on one service, or choose a shorter time range. '
+                : ''}
+              {value.summarisedFrom == null ? '' : 'Older spans are still being counted.'}
+              <GapsLink />
+            </p>
+          )}
         </>
       )}
     </div>
@@ -236,6 +242,11 @@ const legendItems = [
   { label: 'Calls (thicker is busier)', color: 'var(--bar)', isLine: true },
   { label: 'High error rate', color: 'var(--error)', isLine: true },
 ];
+const estimateLegendItem = {
+  label: '~ Estimate',
+  color: 'repeating-linear-gradient(90deg, var(--bar) 0 4px, transparent 4px 6px)',
+  isLine: true,
+};
 
 /** Summarizes the services that match the search text. */
 function MatchSummary({ names, find }: { readonly names: readonly string[]; readonly find: string }) {
@@ -313,14 +324,12 @@ interface SelectionSummaryProps {
   readonly map: TimedServiceMap;
   readonly node: MapNode | undefined;
   readonly edge: PlacedEdge | undefined;
-  /** The service at the center, or null for the whole map. */
-  readonly center: string | null;
   /** Returns a link to the traces of an edge, optionally only the failed ones. */
   readonly buildEdgeLink: (edge: PlacedEdge, isFailed?: boolean) => string;
 }
 
-/** Describes the selected node or edge, and what Enter does. */
-function SelectionSummary({ map, node, edge, center, buildEdgeLink }: SelectionSummaryProps) {
+/** Describes the selected edge, or the calls to the selected node that no edge shows. */
+function SelectionSummary({ map, node, edge, buildEdgeLink }: SelectionSummaryProps) {
   if (edge !== undefined) {
     const isFailing = getEdgeSeverity(edge) > 0;
     const renderLink = (isFailedOnly: boolean) => (
@@ -334,25 +343,16 @@ function SelectionSummary({ map, node, edge, center, buildEdgeLink }: SelectionS
     );
   }
   if (node === undefined) return null;
-  const { name, kind } = node;
-  const unattributedCount = countUnattributedCalls(map, name);
-  const enterHint = name !== center ? 'to focus on it' : kind === 'service' ? 'to open its page' : null;
-  return (
-    <span class="hint">
-      <NodeName name={name} />{' '}
-      {unattributedCount === 0
-        ? 'is selected'
-        : `received ${pluralize(unattributedCount, 'call')} from unidentified callers`}
-      .{' '}
-      <span class="quiet">
-        Press <kbd>←</kbd> <kbd>→</kbd> to follow its calls
-        {enterHint === null ? null : (
-          <>
-            , or <kbd>Enter</kbd> {enterHint}
-          </>
-        )}
-        .
+  const unattributedCount = countUnattributedCalls(map, node.name);
+  if (unattributedCount === 0)
+    return (
+      <span class="spoken">
+        <NodeName name={node.name} /> is selected.
       </span>
-    </span>
+    );
+  return (
+    <>
+      <NodeName name={node.name} /> received {pluralize(unattributedCount, 'call')} from unidentified callers.
+    </>
   );
 }

@@ -21,17 +21,22 @@ export const isSampledMap = ({ sample }: ServiceMap): boolean => sample !== unde
 export const describeMapSample = ({ sample }: ServiceMap): string =>
   `a sample of ${formatCount(sample?.spans ?? 0)} of ${pluralize(sample?.of ?? 0, 'span')}`;
 
-/** Requests the quick map first. Unless that is exact, passes it to `onPartial`, and waits for the exact one. */
+export const isExactMap = (map: ServiceMap): boolean =>
+  isComplete(map) && !isSampledMap(map) && map.edges.every(({ about }) => about !== true);
+
+/** A quick map of a large time range is an estimate. A full one reads all spans, in a long query. */
+type MapScan = 'quick' | 'full';
+
 export async function fetchServiceMap(
   parameters: QueryParameters,
   control: QueryControl,
-  onPartial: (map: ServiceMap) => void,
+  scan: MapScan,
 ): Promise<ServiceMap> {
-  const quickMap = await getJson<ServiceMap>('/api/v1/map', parameters, control.signal);
-  if (isComplete(quickMap) && !isSampledMap(quickMap) && quickMap.edges.every(({ about }) => about !== true))
-    return quickMap;
-  onPartial(dropApportionedErrors(quickMap));
-  return dropApportionedErrors(await getLongJson<ServiceMap>('/api/v1/map', parameters, control));
+  return dropApportionedErrors(
+    await (scan === 'quick'
+      ? getJson<ServiceMap>('/api/v1/map', parameters, control.signal)
+      : getLongJson<ServiceMap>('/api/v1/map', parameters, control)),
+  );
 }
 
 /**
@@ -72,12 +77,11 @@ export async function fetchMap(
   period: ViewPeriod,
   neighborhood: QueryParameters,
   control: QueryControl,
-  onPartial?: (map: TimedServiceMap) => void,
+  scan: MapScan,
 ): Promise<TimedServiceMap> {
   const rates = await fetchRates('/api/v1/services', period.getParameters(), control);
   const parameters = { ...period.getParameters(), ...neighborhood };
-  const map = await fetchServiceMap(parameters, control, (quickMap) => onPartial?.(addPeriod(quickMap, rates, period)));
-  return addPeriod(map, rates, period);
+  return addPeriod(await fetchServiceMap(parameters, control, scan), rates, period);
 }
 
 function addPeriod(map: ServiceMap, untrimmedRates: CallRates, period: ViewPeriod): TimedServiceMap {
