@@ -14,6 +14,10 @@
  * steps, the spans that were counted are still a suffix of the log.
  *
  * No result is known until the end. If the search gives up, the caller can therefore resume the ranked search.
+ *
+ * Deletions use this instead of join/trace-join.ts, which selects other traces. The join accepts the spans of all but
+ * one group outside the time range, and omits a partly expired trace that may have lost a matching span. It also
+ * counts no spans, and holds one view until it ends.
  */
 import { KiB, MiB } from '../../common/units.ts';
 import { createBugError } from '../../common/errors.ts';
@@ -30,11 +34,11 @@ import type { SpanVisitor, SpanSlice } from '../scan/span-slice.ts';
 import { SpanScan, type SpanSelection } from '../scan/span-scan.ts';
 import { groupBlocks, scanConcurrency } from '../scan/candidate-blocks.ts';
 import { readTraceSpans } from '../scan/trace-spans.ts';
+import { findTraceRow, TraceIdSet } from '../tasks/trace-id-set.ts';
 import { allTime, type TimeRangeNs } from '../time-range.ts';
 import { DuplicateSpanFilter } from './duplicate-span-filter.ts';
 import { ensureRanked, restoreDrivingPredicate } from './ranking.ts';
 import type { SearchPosition, SearchRequest } from './search.ts';
-import { TraceIdTable } from './trace-id-table.ts';
 import { RowSet, TraceTallies } from './trace-tallies.ts';
 
 export interface TraceSetOptions {
@@ -76,7 +80,9 @@ export class TraceSetSearch {
   readonly #time: TimeRangeNs;
   readonly #options: TraceSetOptions;
   /** The excluded traces, followed by the candidates. */
-  readonly #table: TraceIdTable;
+  readonly #table: TraceIdSet;
+  /** Whether a trace was dropped because the table was full. */
+  #hasOverflowed = false;
   #excludedCount = 0;
   #phases: Generator<Phase, void, void> | null = null;
   #phase: Phase | null = null;
@@ -88,14 +94,21 @@ export class TraceSetSearch {
     this.#query = traces;
     this.#time = time;
     this.#options = options;
-    this.#table = new TraceIdTable(options.maxTraces);
+    this.#table = new TraceIdSet(options.maxTraces);
   }
 
   /** Records results that the ranked search has returned. Must not be called after `advance`. */
   exclude(traceIds: readonly string[]): void {
-    for (const traceId of traceIds) this.#table.add(Buffer.from(traceId, 'hex'));
+    for (const traceId of traceIds) this.#add(Buffer.from(traceId, 'hex'));
     this.#excludedCount = this.#table.size;
     this.#nextResultRow = this.#table.size;
+  }
+
+  /** Returns the row of the trace, or -1 if the table is full. */
+  #add(bytes: Uint8Array, offset = 0): number {
+    const row = this.#table.add(bytes, offset);
+    this.#hasOverflowed ||= row < 0;
+    return row;
   }
 
   /**
@@ -109,7 +122,7 @@ export class TraceSetSearch {
     this.#phases ??= this.#plan(position, estimateScanCost(view, this.#options.bytesPerLookup));
     do {
       this.#phase ??= this.#phases.next().value ?? null;
-      if (this.#table.hasOverflowed) return 'abandoned';
+      if (this.#hasOverflowed) return 'abandoned';
       if (this.#phase === null) return 'finished';
       if (await this.#phase(view)) this.#phase = null;
     } while (!isPastDeadline(view));
@@ -126,7 +139,7 @@ export class TraceSetSearch {
       const row = this.#nextResultRow;
       if (row % rowsPerYield === 0) yield;
       if (!tallies.isMatch(row)) continue;
-      const traceId = table.getId(row).toString('hex');
+      const traceId = Buffer.from(table.getId(row)).toString('hex');
       if (isDeleted(traceId)) continue;
       traceIds.push(traceId);
       spans += tallies.countSpans(row);
@@ -139,11 +152,11 @@ export class TraceSetSearch {
   *#plan({ operandIndexes, scanToNs }: SearchPosition, scanCostInLookups: number): Generator<Phase, void, void> {
     const [table, time] = [this.#table, this.#time];
     const { ids, residual } = splitByTraceIds(restoreDrivingPredicate(ensureRanked(this.#query), operandIndexes).spans);
-    for (const id of ids) table.add(Buffer.from(id, 'hex'));
+    for (const id of ids) this.#add(Buffer.from(id, 'hex'));
     if (residual !== null)
       yield createScanPhase(
         { condition: residual, time: scanToNs < time.toNs ? { ...time, toNs: scanToNs } : time },
-        (_, bytes, { traceIdOffset }) => table.add(bytes, traceIdOffset),
+        (_, bytes, { traceIdOffset }) => this.#add(bytes, traceIdOffset),
       );
     const recordCondition = toRecordCondition(this.#query, { includesNegated: true });
     const rowsWithRecords = new RowSet(this.#options.maxTraces);
@@ -152,8 +165,8 @@ export class TraceSetSearch {
       yield createScanPhase(
         { condition: recordCondition, time: allTime },
         (_, bytes, { traceIdOffset }) => {
-          table.add(bytes, traceIdOffset);
-          if (!table.hasOverflowed) rowsWithRecords.add(table.find(bytes, traceIdOffset));
+          const row = this.#add(bytes, traceIdOffset);
+          if (row >= 0) rowsWithRecords.add(row);
         },
         'records',
       );
@@ -173,7 +186,7 @@ export class TraceSetSearch {
     const filterBytes = Math.min(maxFilterBytes, minFilterBytes + (table.size - firstRow) * filterBytesPerTrace);
     const seenSpans = new DuplicateSpanFilter(filterBytes);
     return createScanPhase({ condition: everySpan, time: allTime }, (scope, bytes, fields) => {
-      const row = table.find(bytes, fields.traceIdOffset);
+      const row = findTraceRow(table, bytes, fields.traceIdOffset);
       if (row < firstRow || suspectRows.has(row)) return;
       if (seenSpans.add(row, bytes, fields)) tallies.add(row, scope, bytes, fields);
       else suspectRows.add(row);
@@ -196,7 +209,9 @@ export class TraceSetSearch {
       const cache = new OpenBlockCache(view.codec);
       do {
         const rows = await view.executor.run(takeRows());
-        const spanReaders = await Promise.all(rows.map((row) => readTraceSpans(view, table.getId(row), cache)));
+        const spanReaders = await Promise.all(
+          rows.map((row) => readTraceSpans(view, Buffer.from(table.getId(row)), cache)),
+        );
         await view.executor.run(replaceTallies(tallies, rows, spanReaders));
       } while (nextRow < table.size && !isPastDeadline(view));
       return nextRow === table.size;

@@ -184,6 +184,21 @@ test('reports that entries have expired during the search', async () => {
   expect(await collect(cluster, pages, expire)).toMatchObject({ traceIds: toIds(1), hasExpired: true });
 });
 
+test('selects a partly expired trace by the spans that it still has', async () => {
+  const cluster = await startCluster({ retention: { ageMs: 60_000, bytes: null } });
+  const [node] = cluster.nodes;
+  for (let round = 0; round < 8; round += 1) {
+    await cluster.runFor(20_000);
+    await cluster.write(node, [1, 2, 3]);
+  }
+  const criteria = { query: parseQuery('!{service:ledger}'), time: allTime };
+  for (const tuning of [rankedTuning, setTuning])
+    expect(await collect(cluster, find(getSearches(node), tuning, criteria))).toMatchObject({
+      traceIds: toIds(1, 2, 3),
+      hasExpired: true,
+    });
+});
+
 test('resumes the ranked search with the archive if entries move there during the search', async () => {
   const cluster = await startCluster();
   const [node] = cluster.nodes;
