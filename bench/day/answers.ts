@@ -5,6 +5,7 @@ import { startCpuMeter } from '../harness/measure.ts';
 import { sumBy } from '../harness/statistics.ts';
 import type { Dialect } from '../peers/query-cases.ts';
 import { type Store, tenantHeader } from '../peers/stores.ts';
+import type { Job } from './jobs.ts';
 import { formatGroupKey, formatStepKey } from './payments.ts';
 import type { Question } from './questions.ts';
 
@@ -101,6 +102,14 @@ export async function askQuestion(store: Store, question: Question): Promise<Sam
   } catch (error) {
     return { ...times, failure: String(error) };
   }
+}
+
+/** Like `askQuestion`. The times include the check. */
+export async function runJob(store: Store, job: Job): Promise<Sample> {
+  const readUsedUs = startCpuMeter([store.pid]);
+  const startMs = performance.now();
+  const failure = await withClient(store.url, job).then(() => null, String);
+  return { wallMs: performance.now() - startMs, cpuMs: readUsedUs() / 1_000, failure };
 }
 
 /** Describes the first difference. Returns null if the answer is correct. */

@@ -29,6 +29,7 @@ export interface BackgroundSpan {
   readonly method: string;
   readonly url: string;
   readonly durationNs: number;
+  readonly hasException: boolean;
 }
 
 export interface Background {
@@ -44,6 +45,7 @@ export interface Background {
 /** No export is due this close to either end of the day, so that long traces stay inside it. */
 export const dayMarginMs = 15 * minuteMs;
 
+const exceptionKeys = new Set(['exception.type', 'exception.message']);
 const uuidPattern = /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}/g;
 /** The position of the last eight digits, which each pass replaces. */
 const uuidSuffixOffset = 28;
@@ -94,7 +96,7 @@ function createTemplates(bodies: readonly Buffer[], exportIntervalMs: number): E
 }
 
 function describeSpans(body: Buffer, keys: AttributeKeys): BackgroundSpan[] {
-  return Array.from(iterateSpans(body), ({ resource, attributes, startTimeUnixNano, endTimeUnixNano }) => {
+  return Array.from(iterateSpans(body), ({ resource, attributes, events, startTimeUnixNano, endTimeUnixNano }) => {
     const readText = (key: string): string => {
       const value = attributes.findLast(([candidate]) => candidate === key)?.[1];
       return typeof value === 'string' ? value : '';
@@ -104,6 +106,9 @@ function describeSpans(body: Buffer, keys: AttributeKeys): BackgroundSpan[] {
       method: readText(keys.method),
       url: readText(keys.url),
       durationNs: Number(endTimeUnixNano - startTimeUnixNano),
+      hasException: [...attributes, ...events.flatMap((event) => event.attributes)].some(([key]) =>
+        exceptionKeys.has(key),
+      ),
     };
   });
 }

@@ -3,10 +3,12 @@
  *
  * - A *plain* question is one of the eleven that every store answers. The *chart* is a twelfth, with a moving range.
  * - A *variant* adds one feature to a plain question.
+ * - A *job* is what a page requests during an incident.
  * - A *run* is one request: the *first* since the restart, an immediate *repeat*, or a *rescan*, which is a repeat that
  *   cannot use cached results. Variants are asked late, when the node is warm, so only rescans compare them fairly.
  *   A *reload* is not reported. It precedes the rescan of a plain question, whose columns may have been evicted.
  */
+import { type Job, listJobs } from './jobs.ts';
 import { createChart, listPlainQuestions, type Question } from './questions.ts';
 import type { DayTruth } from './traffic.ts';
 import { listVariants } from './variants.ts';
@@ -16,12 +18,13 @@ export type RunKind = 'first' | 'repeat' | 'reload' | 'rescan';
 export type QuestionRole =
   | { readonly kind: 'plain' }
   | { readonly kind: 'chart' }
+  | { readonly kind: 'job' }
   | { readonly kind: 'variant'; readonly plainLabel: string };
 
 export interface QuestionRun {
   readonly label: string;
   readonly kind: RunKind;
-  readonly question: Question;
+  readonly question: Question | Job;
 }
 
 export interface RoundPlan {
@@ -29,7 +32,7 @@ export interface RoundPlan {
   readonly roles: ReadonlyMap<string, QuestionRole>;
   /** For every store. */
   readonly sharedRuns: readonly QuestionRun[];
-  /** For Quorate and the baseline. They follow the shared runs, so that they cannot warm the caches for those. */
+  /** For Quorate and the baseline. The variants and jobs follow the shared runs, so that they cannot warm the caches for those. */
   readonly variantRuns: readonly QuestionRun[];
 }
 
@@ -65,6 +68,11 @@ export function planRound(truth: DayTruth, isMessy: boolean, filter: string): Ro
       { label, kind: 'repeat', question },
       { label, kind: 'rescan', question: bypassCachedResults(question, 'rescan') },
     );
+  }
+  for (const [label, question] of Object.entries(listJobs(truth))) {
+    if (!label.includes(filter)) continue;
+    roles.set(label, { kind: 'job' });
+    variantRuns.push({ label, kind: 'first', question }, { label, kind: 'repeat', question });
   }
   return { roles, sharedRuns, variantRuns };
 }

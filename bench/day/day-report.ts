@@ -149,7 +149,7 @@ function renderResources({ stores, rounds }: DayResult): string[] {
       formatRow('peak anonymous memory during the plain questions, MiB', ({ name }) =>
         Math.max(...listByRound(name, 'sharedPeaksMiB')),
       ),
-      formatRow('peak anonymous memory during the variants, MiB', ({ name }) =>
+      formatRow('peak anonymous memory during the variants and jobs, MiB', ({ name }) =>
         Math.max(...listByRound(name, 'variantPeaksMiB')),
       ),
     ],

@@ -5,7 +5,7 @@ import { readCpuUs, readMemoryMiB } from '../harness/measure.ts';
 import { withRunning } from '../peers/peers.ts';
 import { orderForRound } from '../peers/rounds.ts';
 import { QuorateStore, type Store, type StoreName, waitUntilIdleFor } from '../peers/stores.ts';
-import { askQuestion, type Sample } from './answers.ts';
+import { askQuestion, runJob, type Sample } from './answers.ts';
 import type { QuestionRun, RoundPlan, RunKind } from './cases.ts';
 
 export interface RunSample extends Sample {
@@ -69,7 +69,7 @@ async function measureRuns(stores: readonly Store[], runs: readonly QuestionRun[
     if (kind === 'first') logProgress(label);
     for (const store of stores) {
       const before = await fetchScannedSpans(store);
-      const sample = await askQuestion(store, question);
+      const sample = await (typeof question === 'function' ? runJob(store, question) : askQuestion(store, question));
       const after = await fetchScannedSpans(store);
       const scannedSpans = { columns: after.columns - before.columns, whole: after.whole - before.whole };
       samples.push({ ...sample, store: store.name, label, kind, scannedSpans });

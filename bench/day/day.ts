@@ -66,7 +66,7 @@ export interface DayResult {
 export const dayColumnCache = '200MiB';
 
 /** Increase this after changing the traffic or `DayTruth`, so that older stores are not reused. */
-const trafficVersion = 2;
+const trafficVersion = 3;
 
 export async function measureDay(settings: DaySettings, options: PeersOptions): Promise<DayResult> {
   const { recording, programs, queryFilter, isMessy, isBaselineCopied } = settings;

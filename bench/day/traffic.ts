@@ -30,6 +30,9 @@ export interface DayTruth extends PaymentTotals {
   /** The acceptable estimates. Omits the spans without a method. */
   readonly p99NsByMethod: Readonly<Record<string, readonly [min: number, max: number]>>;
   readonly urlsWithWord: number;
+  readonly spansWithException: number;
+  /** The checkout service if there is one, and its longest span. */
+  readonly slowService: { readonly name: string; readonly longestNs: number };
   readonly variants: VariantTruth;
   /** In cents. All other fields cover only the default tenant. */
   readonly secondTenantRevenue: number;
@@ -120,6 +123,8 @@ export class DayTraffic {
       spansByMethod,
       p99NsByMethod: boundP99ByMethod(spans),
       urlsWithWord: passCount * spans.filter(({ url }) => url.includes(urlWord)).length,
+      spansWithException: passCount * spans.filter(({ hasException }) => hasException).length,
+      slowService: describeSlowService(spans),
       variants: computeVariantTruth(this.#payments.facts, this.#background),
       secondTenantRevenue: sum(Object.values(this.#secondTenantPayments.totals.revenueByCurrency)),
     };
@@ -160,6 +165,15 @@ function encodeWrongClockSpan(sequence: number, nowMs: number): Buffer {
   return encodeResource('kiosk', [
     encodeSpan({ traceId, spanId: traceId.subarray(8), name: 'ping', startMs, durationMs: 1 }),
   ]);
+}
+
+function describeSlowService(spans: readonly BackgroundSpan[]): DayTruth['slowService'] {
+  const name = (spans.find(({ service }) => service.includes('checkout')) ?? spans[0])?.service ?? '';
+  const longestNs = spans.reduce(
+    (max, { service, durationNs }) => (service === name ? Math.max(max, durationNs) : max),
+    0,
+  );
+  return { name, longestNs };
 }
 
 function boundP99ByMethod(spans: readonly BackgroundSpan[]): DayTruth['p99NsByMethod'] {
