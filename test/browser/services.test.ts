@@ -252,11 +252,14 @@ test.each(['/ui/services', '/ui/map', '/ui/exceptions', '/ui/explore'])(
   },
 );
 
-test('presents exception counts as a lower bound if the node omitted some series', async () => {
+test('presents exception counts as a lower bound if the node omitted some groups', async () => {
   const page = await browser.open('about:blank');
-  await page.route('**/metrics/query_range?*', async (route) => {
+  await page.route('**/api/v1/aggregate?*', async (route) => {
     const response = await route.fetch();
-    await route.fulfill({ response, headers: { ...response.headers(), 'quorate-more': 'series' } });
+    await route.fulfill({
+      response,
+      body: (await response.text()).replaceAll(/"groupCount":\d+/g, '"groupCount":2000'),
+    });
   });
   await page.goto(`${populatedNode.url}/ui/exceptions`);
   await page.getByRole('heading', { name: /^At least 5 spans/ }).waitFor();

@@ -47,6 +47,18 @@ test('treats a trace as slow only relative to other traces of the same operation
   await page.getByText(/^A has card=amex in bank, but B does not\. It appears in 4 of 4 slow traces/).waitFor();
 });
 
+test('reports a comparison that has failed, and retries it', async () => {
+  const page = await browser.open('about:blank');
+  const error = { code: 'unavailable', message: 'query timed out' };
+  await page.route('**/traces/differences?*', (route) => route.fulfill({ status: 503, json: { error } }));
+  await page.goto(`${node.url}/ui/`);
+  const alert = page.getByRole('alert').filter({ hasText: 'could not be compared' });
+  await alert.waitFor();
+  await page.unrouteAll();
+  await alert.getByRole('button', { name: 'Retry' }).click();
+  await page.getByText('Slow traces more often have card=amex').waitFor();
+});
+
 test('sorts by duration across all matching traces, not only the newest page', async () => {
   const page = await browser.open(`${node.url}/ui/`);
   const rows = page.getByRole('listitem');

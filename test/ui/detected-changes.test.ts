@@ -6,6 +6,7 @@ import {
   describeChangeTimes,
   describeOmissions,
   describeScanProgress,
+  includesRecentHours,
 } from '../../ui/views/traces/recent-changes.tsx';
 
 // Times are formatted relative to the current day.
@@ -79,4 +80,10 @@ test.each([
   const time = { from: `${at(0)}000000`, to: `${at(30) - 1}999999` };
   const change = { sinceMs: [at(-1), at(1)], untilMs: null, time, ...overrides } as DetectedChange;
   expect(describeChangeTimes(change, at(30), 'utc')).toMatchObject({ status, period });
+});
+
+test('only a period that reaches into the last three hours has recent changes', () => {
+  const hourMs = 3_600_000;
+  const ends = [null, 99 * hourMs, 96 * hourMs];
+  expect(ends.map((endMs) => includesRecentHours({ endMs }, 100 * hourMs))).toEqual([true, true, false]);
 });

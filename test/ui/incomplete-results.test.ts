@@ -20,7 +20,8 @@ test.each([
   [{ 'quorate-partial': 'time' }, false],
   [{ 'quorate-partial': 'sample' }, false],
 ])('with the headers %j, claims that no span recorded an exception: %s', async (headers, isComplete) => {
-  const text = await createPage(() => ({ series: [] }), headers).show(h(ExceptionsView, {}));
+  const counts = { groups: [], groupCount: 0, total: { spans: 0 }, stepMs: 60_000, isComplete: true };
+  const text = await createPage(() => counts, headers).show(h(ExceptionsView, {}));
   expect(text.includes('No spans recorded an exception')).toBe(isComplete);
   expect(text.includes('No exceptions found')).toBe(isComplete);
   expect(text.includes('Not all exceptions could be counted')).toBe(!isComplete);

@@ -144,11 +144,10 @@ test('does not request the chart again when the trace list is retried', async ()
   expect(currentSearch.value).toMatchObject({ requestedAtMs: 2, chartRequestedAtMs: 1 });
 });
 
-test('continues a search that timed out as a long query, which can be cancelled', async () => {
+test('continues a search that timed out by itself, as a long query which can be cancelled', async () => {
   const page = createStreamingPage({ searchedTo: '1', next: 'a', truncated: true });
   onTestFinished(clearSearch);
   await page.settleAfter(() => startSearch(criteria));
-  await page.settleAfter(loadNextPage);
   await page.send(progressLine);
   expect(currentSearch.value?.progress).toEqual(progressLine.progress);
   await page.settleAfter(cancelLongPage);
@@ -156,4 +155,13 @@ test('continues a search that timed out as a long query, which can be cancelled'
   await page.settleAfter(loadNextPage);
   await page.send({ traces: [{ traceId: 'a1' }], searchedTo: null, next: null });
   expect(currentSearch.value).toMatchObject({ traces: [{ traceId: 'a1' }], trailer: { next: null }, progress: null });
+});
+
+test('repeats a list of the longest traces as a long query if it timed out', async () => {
+  const page = createStreamingPage({ searchedTo: null, next: null, truncated: true });
+  onTestFinished(clearSearch);
+  await page.settleAfter(() => startSearch({ ...criteria, order: 'longest' }));
+  await page.send({ traces: [{ traceId: 'a1' }], searchedTo: null, next: null, truncated: true });
+  expect(currentSearch.value).toMatchObject({ traces: [{ traceId: 'a1' }], isLoading: false });
+  expect(page.countQueries().started).toBe(1);
 });

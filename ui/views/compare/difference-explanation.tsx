@@ -3,7 +3,7 @@
  * differ.
  */
 import { formatUrl } from '../../router.ts';
-import { getJson } from '../../api.ts';
+import { getErrorMessage, getJson } from '../../api.ts';
 import { pluralize } from '../../format.ts';
 import { useRequest } from '../../shared/use-request.ts';
 import type { AnalyzedTrace } from '../../trace/worker-protocol.ts';
@@ -34,7 +34,11 @@ export function DifferenceExplanation({ ids, a, b }: DifferenceExplanationProps)
     : getTraceDurationNs(a.loaded.trace) >= getTraceDurationNs(b.loaded.trace);
   const [outlier, otherTrace] = isOutlierA ? [a, b] : [b, a];
   const requestKey = ids.join(' ');
-  const { value: reasonSet } = useRequest(`reasons ${requestKey}`, (signal) =>
+  const {
+    value: reasonSet,
+    error,
+    retry,
+  } = useRequest(`reasons ${requestKey}`, (signal) =>
     fetchReasons(outlier, otherTrace, { isFailureComparison, signal }),
   );
   const { value: attributeDiffs } = useRequest(`attributes ${requestKey}`, async () => {
@@ -45,6 +49,11 @@ export function DifferenceExplanation({ ids, a, b }: DifferenceExplanationProps)
   });
   return (
     <>
+      {error === null ? null : (
+        <p class="quiet" role="alert">
+          Similar traces could not be compared: {getErrorMessage(error)} <button onClick={retry}>Retry</button>
+        </p>
+      )}
       {reasonSet?.reasons.map((reason) => (
         <ReasonLine
           key={reason.condition}

@@ -182,8 +182,7 @@ function ExceptionRow({ row, hasAllMessages, isCurrent }: ExceptionRowProps) {
 }
 
 function Headline({ report, service }: { readonly report: ExceptionReport; readonly service: string | null }) {
-  const { groups, isPartial, periodLabel } = report;
-  const spanCount = groups.reduce((sum, { total }) => sum + total, 0);
+  const { spanCount, isPartial, periodLabel } = report;
   if (spanCount === 0 && isPartial) return <>Not all exceptions could be counted{formatPeriodSuffix(periodLabel)}</>;
   return (
     <>

@@ -1,24 +1,18 @@
-/**
- * Counts the exceptions recorded on spans, by service and type. Uses TraceQL, which can group by several attributes of
- * the same event.
- */
-import { isPermanentGap } from '../../../src/common/gaps.ts';
-import { buildRequestPath, type QueryParameters } from '../../api.ts';
-import { type QueryControl, runLongQuery } from '../../long-query.ts';
+/** Counts the exceptions recorded on spans, by service and type, with one aggregation if possible. */
+import { type AggregateGroup, type AggregateResponse, getStepStartMs } from '../../../src/common/aggregate-response.ts';
+import { ApiError, buildRequestPath } from '../../api.ts';
+import { type MarkedBody, type QueryControl, runLongQuery } from '../../long-query.ts';
 import { formatAttributeCondition, formatQueryValue } from '../../search-box/query-syntax.ts';
 import type { ViewPeriod } from '../../shared/period.ts';
 
-/** A series in the response of `GET /tempo/api/metrics/query` or `query_range`. */
-interface MetricSeries {
-  readonly labels: readonly { readonly value: Readonly<Record<string, string | number | boolean>> }[];
-  readonly value?: number;
-  readonly samples?: readonly { readonly timestampMs: string; readonly value?: number }[];
-}
-export interface MetricsResponse {
-  readonly series: readonly MetricSeries[];
-  /** Stands for the header `Quorate-More` at the end of a stream. */
-  readonly more?: true;
-}
+/** Grouped by service and type, and optionally by message. */
+export type ExceptionCounts = MarkedBody<
+  Pick<AggregateResponse, 'fromMs' | 'stepMs' | 'isComplete'> & {
+    readonly groups: readonly Pick<AggregateGroup, 'key' | 'spans' | 'series'>[];
+    readonly total: Pick<AggregateResponse['total'], 'spans'>;
+    readonly groupCount: number;
+  }
+>;
 
 export interface ExceptionGroup {
   readonly service: string;
@@ -36,6 +30,8 @@ export interface ExceptionGroup {
 
 export interface ExceptionReport {
   readonly groups: readonly ExceptionGroup[];
+  /** A span with several types of exception is in several groups, but counts once here. */
+  readonly spanCount: number;
   readonly stepMs: number;
   /** Whether exceptions may be missing, because spans have expired, or a query timed out or found too many types. */
   readonly isPartial: boolean;
@@ -45,19 +41,17 @@ export interface ExceptionReport {
   readonly periodLabel: string;
 }
 
-/** Builds the TraceQL queries for exception counts and messages. A null `service` selects all services. */
-export function buildMetricsQueries(service: string | null): { readonly counts: string; readonly messages: string } {
-  const serviceFilter = service === null ? '' : `resource.service.name = ${JSON.stringify(service)} && `;
-  const countQuery = `{ ${serviceFilter}(event.exception.type != nil || event.exception.message != nil) } | count_over_time()`;
-  const groupKeys = 'resource.service.name, event.exception.type';
-  return {
-    counts: `${countQuery} by (${groupKeys})`,
-    messages: `${countQuery} by (${groupKeys}, event.exception.message)`,
-  };
-}
+/** Returns a query for the spans with an exception. A null `service` selects all services. */
+export const buildCountQuery = (service: string | null): string =>
+  `${service === null ? '' : `service:${formatQueryValue(service)} `}(exception.type=* or exception.message=*)`;
 
 const stepCount = 60;
 const minStepMs = 15_000;
+const maxGroups = 1_000;
+const typeKeys = ['service', 'exception.type'];
+
+const sumSpans = (groups: ExceptionCounts['groups']): number => groups.reduce((sum, { spans }) => sum + spans, 0);
+const hasAllGroups = ({ groups, groupCount }: ExceptionCounts): boolean => groups.length >= groupCount;
 
 export async function fetchExceptions(
   service: string | null,
@@ -65,92 +59,86 @@ export async function fetchExceptions(
   control: QueryControl,
   onPartial?: (report: ExceptionReport) => void,
 ): Promise<ExceptionReport> {
-  const queries = buildMetricsQueries(service);
-  const { from, to } = period.getParameters();
-  const timeRange: QueryParameters = period.last === null ? { start: from, end: to } : { since: period.last };
   const stepMs = Math.max(minStepMs, Math.ceil(period.durationMs / stepCount / 1_000) * 1_000);
-  const fetchMetric = async (
-    route: string,
-    parameters: QueryParameters,
-    onSeries?: (body: MetricsResponse) => void,
-  ) => {
-    const path = buildRequestPath(`/tempo/api/metrics/${route}`, { ...parameters, ...timeRange });
-    const response = await runLongQuery<MetricsResponse>(path, control, { onPartial: onSeries });
-    const { series, more = response.headers.has('quorate-more') } = response.body;
-    // The page's banner reports gone cells.
-    const gaps = response.gaps.filter(({ kind }) => kind !== 'cell-gone');
-    // All queries lack the same expired spans, so expiry does not affect the choice between them.
-    const isComplete = gaps.every(isPermanentGap) && !more;
-    return { series, isComplete, hasExpired: gaps.some(isPermanentGap) };
+  const parameters = {
+    q: buildCountQuery(service),
+    ...period.getParameters(),
+    step: `${stepMs / 1_000}s`,
+    limit: maxGroups,
   };
-  const showCounts = (partial: MetricsResponse): void => {
-    const groups = groupExceptions(partial, { series: [] }, stepMs, null);
-    if (groups.length > 0)
-      onPartial?.({ groups, stepMs, isPartial: true, hasAllMessages: false, periodLabel: period.label });
+  const count = async (keys: readonly string[], onCounts?: (counts: ExceptionCounts) => void) => {
+    const path = [buildRequestPath('/api/v1/aggregate', parameters), ...keys].join('&by=');
+    const { body, gaps } = await runLongQuery<ExceptionCounts>(path, control, { onPartial: onCounts });
+    return { ...body, isComplete: body.isComplete && gaps.length === 0 };
   };
-  const [counts, messages] = await Promise.all([
-    fetchMetric('query_range', { q: queries.counts, exemplars: '0', step: `${stepMs / 1_000}s` }, showCounts),
-    fetchMetric('query', { q: queries.messages }),
-  ]);
-  // The steps of a range query extend beyond the period, so the totals come from an instant query if possible.
-  const totals =
-    messages.isComplete || !counts.isComplete ? messages : await fetchMetric('query', { q: queries.counts });
-  return {
-    groups: groupExceptions(counts, messages, stepMs, totals.isComplete ? totals : null),
-    stepMs,
-    isPartial: !counts.isComplete || messages.hasExpired,
-    hasAllMessages: messages.isComplete,
+  const toReport = (totals: ExceptionCounts, messages: ExceptionCounts | null): ExceptionReport => ({
+    ...summarizeExceptions(totals, messages),
     periodLabel: period.label,
+  });
+  const messages = await count([...typeKeys, 'exception.message'], (partial) => {
+    if (partial.groups.length > 0 && isAdditive(partial)) onPartial?.(toReport(partial, partial));
+  }).catch((error: unknown) => {
+    // There can be too many distinct messages to group by.
+    if (error instanceof ApiError && error.code === 'bad-request') return null;
+    throw error;
+  });
+  const isEnough = messages !== null && hasAllGroups(messages) && isAdditive(messages);
+  return toReport(isEnough ? messages : await count(typeKeys), messages);
+}
+
+/** Whether no span can be in two of the listed groups, as one with several exceptions is. */
+const isAdditive = (counts: ExceptionCounts): boolean => sumSpans(counts.groups) <= counts.total.spans;
+
+/** The groups are ordered most frequent first. No span may be in two groups of `totals` that have the same type. */
+export function summarizeExceptions(
+  totals: ExceptionCounts,
+  messages: ExceptionCounts | null,
+): Omit<ExceptionReport, 'periodLabel'> {
+  const toKey = ({ key }: ExceptionCounts['groups'][number]): string => JSON.stringify(key.slice(0, 2));
+  const pairs = messages === null ? [] : listCertainPairs(totals, messages);
+  const pairsByException = Map.groupBy(
+    pairs.toSorted((a, b) => b.spans - a.spans),
+    toKey,
+  );
+  const groups = Array.from(Map.groupBy(totals.groups, toKey), ([key, rows]): ExceptionGroup => {
+    const [service, type = null] = rows[0]?.key ?? [];
+    const counts = (rows[0]?.series?.[0] ?? []).map((_, step) =>
+      rows.reduce((sum, { series }) => sum + Number(series?.[0]?.[step] ?? 0), 0),
+    );
+    return {
+      service: service ?? '',
+      type,
+      messages: (pairsByException.get(key) ?? []).map((pair) => pair.key[2] ?? null),
+      total: sumSpans(rows),
+      counts,
+      firstMs: getStepStartMs(
+        totals,
+        counts.findIndex((count) => count > 0),
+      ),
+      lastMs: getStepStartMs(totals, counts.findLastIndex((count) => count > 0) + 1),
+    };
+  });
+  return {
+    groups: groups.toSorted((a, b) => b.total - a.total),
+    spanCount: totals.total.spans,
+    stepMs: totals.stepMs ?? 0,
+    isPartial: totals.isPart === true || !totals.isComplete || !hasAllGroups(totals),
+    hasAllMessages: messages !== null && hasAllGroups(messages) && pairs.length === messages.groups.length,
   };
 }
 
-/** The label value that TraceQL reports for a missing attribute. */
-const missingLabelValue = 'nil';
-
-function getLabels({ labels }: MetricSeries): readonly (string | null)[] {
-  const values = labels.map(({ value }) => String(Object.values(value)[0] ?? missingLabelValue));
-  return values.map((text) => (text === missingLabelValue ? null : text));
-}
-
-/** Returns the groups, most frequent first. Without `totalsResponse`, a total is the sum of the steps. */
-export function groupExceptions(
-  countsResponse: MetricsResponse,
-  messagesResponse: MetricsResponse,
-  stepMs: number,
-  totalsResponse: MetricsResponse | null,
-): ExceptionGroup[] {
-  const toKey = (labels: readonly (string | null)[]): string => JSON.stringify(labels.slice(0, 2));
-  const groupByException = (response: MetricsResponse) =>
-    Map.groupBy(response.series, (series) => toKey(getLabels(series)));
-  const messagesByException = groupByException(messagesResponse);
-  const totalsByException = totalsResponse && groupByException(totalsResponse);
-  return countsResponse.series
-    .flatMap((series): ExceptionGroup[] => {
-      const [service, type = null] = getLabels(series);
-      const samples = series.samples ?? [];
-      const nonzeroSamples = samples.filter(({ value = 0 }) => value > 0);
-      const [firstSample, lastSample] = [nonzeroSamples[0], nonzeroSamples.at(-1)];
-      const key = toKey([service ?? null, type]);
-      const summands: readonly { readonly value?: number }[] =
-        totalsByException === null ? samples : (totalsByException.get(key) ?? []);
-      const total = summands.reduce((sum, { value = 0 }) => sum + value, 0);
-      if (firstSample === undefined || lastSample === undefined || total === 0) return [];
-      const messagesByFrequency = (messagesByException.get(key) ?? []).toSorted(
-        (a, b) => (b.value ?? 0) - (a.value ?? 0),
-      );
-      return [
-        {
-          service: service ?? '',
-          type,
-          messages: messagesByFrequency.map((messageSeries) => getLabels(messageSeries)[2] ?? null),
-          total,
-          counts: samples.map(({ value = 0 }) => value),
-          firstMs: Number(firstSample.timestampMs) - stepMs,
-          lastMs: Number(lastSample.timestampMs),
-        },
-      ];
-    })
-    .toSorted((a, b) => b.total - a.total);
+/**
+ * An aggregation combines each type of a span with each of its messages, even that of another exception. Returns the
+ * combinations that cannot be explained by this alone.
+ */
+function listCertainPairs(totals: ExceptionCounts, messages: ExceptionCounts): ExceptionCounts['groups'] {
+  // An upper bound on the spans that have several types.
+  const mixedCount = hasAllGroups(totals) ? sumSpans(totals.groups) - totals.total.spans : Infinity;
+  const toKey = ({ key }: ExceptionCounts['groups'][number]): string => JSON.stringify([key[0], key[2]]);
+  const pairsByMessage = Map.groupBy(messages.groups, toKey);
+  return messages.groups.filter(
+    (pair) => pair.spans > mixedCount || (hasAllGroups(messages) && pairsByMessage.get(toKey(pair))?.length === 1),
+  );
 }
 
 /**

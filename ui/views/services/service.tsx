@@ -27,7 +27,7 @@ import { settings } from '../../settings.ts';
 import { AccuracyNote } from './accuracy-note.tsx';
 import { type FailingVersion, findFailingVersion } from './failing-version.ts';
 import { fetchServiceMap, type ServiceMap } from '../map/service-map.ts';
-import { RecentChanges, reportedChanges } from '../traces/recent-changes.tsx';
+import { includesRecentHours, RecentChanges, reportedChanges } from '../traces/recent-changes.tsx';
 import { Neighbors } from './neighbors.tsx';
 import {
   fetchServiceRates,
@@ -192,9 +192,11 @@ export function ServiceView({ path }: ViewProps) {
   const latestDeployment = marks.at(-1);
   const failingVersion =
     versionRates === null || !isComplete(versionRates) ? null : findFailingVersion(versionRates.series);
-  const isAlreadyReported = reportedChanges.value.some(
-    ({ service, attribute }) => service === name && attribute?.value === failingVersion?.version,
-  );
+  const isAlreadyReported =
+    includesRecentHours(period) &&
+    reportedChanges.value.some(
+      ({ service, attribute }) => service === name && attribute?.value === failingVersion?.version,
+    );
   const formatMinute = (ms: number): string => formatClock(ms, zone);
   return (
     <div class="page">
@@ -213,7 +215,7 @@ export function ServiceView({ path }: ViewProps) {
       </PageHeader>
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       {progress}
-      <RecentChanges service={name} />
+      {includesRecentHours(period) ? <RecentChanges service={name} /> : null}
       {failingVersion === null || isAlreadyReported ? null : (
         <FailingVersionNotice service={name} {...failingVersion} />
       )}

@@ -18,7 +18,7 @@ import { Card, EmptyState, PageHeader } from '../../shared/layout.tsx';
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
 import { QueryProgress } from '../../shared/query-progress.tsx';
 import { useLongQuery } from '../../shared/use-long-query.ts';
-import { RecentChanges } from '../traces/recent-changes.tsx';
+import { includesRecentHours, RecentChanges } from '../traces/recent-changes.tsx';
 import { RateTableHead, RateRow } from './rate-row.tsx';
 import {
   type CallRates,
@@ -108,7 +108,7 @@ export function ServicesView() {
       </PageHeader>
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       <QueryProgress queries={[request]} />
-      <RecentChanges />
+      {includesRecentHours(period) ? <RecentChanges /> : null}
       {value === null ? null : summaries.length === 0 ? (
         <NoSpans coverage={value} />
       ) : (

@@ -7,7 +7,7 @@ import { getRangeJson, type QueryParameters } from '../../api.ts';
 import type { DurationRange } from '../../charts/heatmap-grid.ts';
 import { capitalize, formatCount } from '../../format.ts';
 import { useShortcuts } from '../../shortcuts.ts';
-import { useRequest } from '../../shared/use-request.ts';
+import { type RequestState, useRequest } from '../../shared/use-request.ts';
 import {
   isSampleTooSmall,
   minComparedTraces,
@@ -52,12 +52,15 @@ export interface Explanation {
 export const isExplanationOpen = (): boolean => getOpenGroupId() !== undefined;
 const getOpenGroupId = (): string | undefined => currentLocation.value.parameters['why'];
 
-/** Explains the selected group, or else the first. Returns null if there is no group, or while loading. */
-export function useExplanation({ q, from, to }: SearchCriteria, groups: readonly TraceGroup[]): Explanation | null {
+/** Explains the selected group, or else the first. The value is null if there is no group, or while loading. */
+export function useExplanation(
+  { q, from, to }: SearchCriteria,
+  groups: readonly TraceGroup[],
+): RequestState<Explanation> {
   const group = groups.find(({ id }) => id === getOpenGroupId()) ?? groups[0];
   useShortcuts(group === undefined ? {} : { why: () => toggleExplanation(group) });
   const parameters = { q: ensureSpanCondition(q), from, to, ...group?.parameters };
-  const { value: comparison } = useRequest(
+  const { value: comparison, ...request } = useRequest(
     group === undefined ? null : JSON.stringify(parameters),
     (signal) =>
       fetchUntilConclusive(async () => {
@@ -70,7 +73,10 @@ export function useExplanation({ q, from, to }: SearchCriteria, groups: readonly
     // Retry, because a busy node may return a larger sample later.
     { isIncomplete: isSampleTooSmall },
   );
-  return group === undefined || comparison === null ? null : { comparison, parameters, group, groups };
+  return {
+    ...request,
+    value: group === undefined || comparison === null ? null : { comparison, parameters, group, groups },
+  };
 }
 
 const toggleExplanation = ({ id }: TraceGroup): void =>

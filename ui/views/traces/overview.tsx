@@ -21,7 +21,7 @@ import { showToast } from '../../shell/clipboard.ts';
 import { buildTraceHeadline, type TraceCount } from './headline.ts';
 import { isRootOnlyQuery, parseLastCondition, getListPeriod, setLastCondition } from './search-period.ts';
 import type { RankedTrace } from '../../../src/common/api-types.ts';
-import { getJson } from '../../api.ts';
+import { getErrorMessage, getJson } from '../../api.ts';
 import { getCountQuery, type SearchState, type SearchCriteria } from './search.ts';
 import { buildSpanLink } from './span-list.ts';
 import { extractSingleService } from './query-service.ts';
@@ -106,7 +106,11 @@ export function Overview({ histogram, isStale, criteria, search, traceCount, has
   const failedQuery = isHistogramFinal && histogram !== null ? buildFailedQuery(histogram, criteria) : null;
   // Request the explanation only after the list has loaded.
   const canExplain = isHistogramFinal && histogram !== null && search?.trailer != null && search.traces.length > 0;
-  const explanation = useExplanation(criteria, canExplain ? getComparableGroups(histogram, criteria) : []);
+  const {
+    value: explanation,
+    error: explanationError,
+    retry: retryExplanation,
+  } = useExplanation(criteria, canExplain ? getComparableGroups(histogram, criteria) : []);
   const service = extractSingleService(q);
   const selectArea = (area: HeatmapArea): void =>
     pushParameters({
@@ -204,7 +208,12 @@ export function Overview({ histogram, isStale, criteria, search, traceCount, has
           )}
         </Card>
       )}
-      {!isExplanationOpen() ? null : explanation === null ? (
+      {explanation === null && explanationError !== null ? (
+        <p class="quiet" role="alert">
+          The traces could not be compared: {getErrorMessage(explanationError)}{' '}
+          <button onClick={retryExplanation}>Retry</button>
+        </p>
+      ) : !isExplanationOpen() ? null : explanation === null ? (
         <p class="quiet appears">Comparing attributes…</p>
       ) : (
         <ExplanationTable key={JSON.stringify(explanation.parameters)} {...explanation} criteria={criteria} />

@@ -3,11 +3,13 @@ import { signal } from '@preact/signals';
 import { useEffect, useState } from 'preact/hooks';
 import type { ChangesResponse, DetectedChange } from '../../../src/common/api-types.ts';
 import { formatChangeAlternative, formatChangeHeadline, isApproximateTime } from '../../../src/common/format-change.ts';
+import { hourMs } from '../../../src/common/units.ts';
 import { getJson } from '../../api.ts';
 import { formatClock, toMs, type TimeZone } from '../../format.ts';
 import { formatUrl } from '../../router.ts';
 import { settings } from '../../settings.ts';
 import { Card } from '../../shared/layout.tsx';
+import type { ViewPeriod } from '../../shared/period.ts';
 import { useRequest } from '../../shared/use-request.ts';
 import { getServerTimeMs } from '../../server-clock.ts';
 import { authError } from '../../token.ts';
@@ -23,6 +25,10 @@ const collapsedCount = 4;
 
 /** The changes most recently shown, so that the rest of the page can avoid repeating them. */
 export const reportedChanges = signal<readonly DetectedChange[]>([]);
+
+/** Change detection covers the last three hours, and is costly to start, so the page of an earlier period omits it. */
+export const includesRecentHours = ({ endMs }: Pick<ViewPeriod, 'endMs'>, nowMs = getServerTimeMs()): boolean =>
+  endMs === null || endMs > nowMs - 3 * hourMs;
 
 export function RecentChanges({ service = null }: { readonly service?: string | null }) {
   const [pollIntervalMs, setPollIntervalMs] = useState(catchUpPollMs);

@@ -67,6 +67,12 @@ export interface SearchState {
   readonly chartRequestedAtMs?: number;
 }
 
+interface PageRequest {
+  readonly cursor: string | null;
+  /** A search that has timed out is continued as a long query, which has progress and can be cancelled. */
+  readonly isLong: boolean;
+}
+
 const pageSize = 50;
 /** Maximum number of matching spans to request per trace, in a list of spans. Few traces have more. */
 const maxMatchingSpans = 100;
@@ -77,8 +83,8 @@ export const currentSearch = signal<SearchState | null>(null);
 /** Module-level, so that the selection survives opening a trace and returning. */
 export const selectedListRow = signal(0);
 let controller = new AbortController();
-/** The cursor of the most recently requested page, or null for the first page. */
-let lastPageCursor: string | null = null;
+/** The most recently requested page. A null cursor stands for the first one. */
+let lastPage: PageRequest = { cursor: null, isLong: false };
 /** The result of `getRequestContext` when the current search started. */
 let searchContext = '';
 
@@ -134,22 +140,19 @@ export function startSearch(criteria: SearchCriteria): void {
       requestedAtMs: 0,
       elapsedMs: 0,
     };
-  void fetchPage(null);
+  void fetchPage({ cursor: null, isLong: false });
 }
 
 export function loadNextPage(): void {
   const existingSearch = currentSearch.peek();
-  const nextCursor = existingSearch?.trailer?.next ?? null;
-  if (existingSearch?.isLoading === false && nextCursor !== null) void fetchPage(nextCursor);
+  const { next: cursor = null, truncated = false } = existingSearch?.trailer ?? {};
+  if (existingSearch?.isLoading === false && cursor !== null) void fetchPage({ cursor, isLong: truncated });
 }
-
-/** A search that has timed out is continued as a long query, which can find rare matches with a join. */
-const isLongPage = ({ trailer }: SearchState): boolean => lastPageCursor !== null && trailer?.truncated === true;
 
 /** Keeps the earlier pages, from which the search can be continued again. */
 export function cancelLongPage(): void {
   const search = currentSearch.peek();
-  if (search?.isLoading !== true || !isLongPage(search)) return;
+  if (search?.isLoading !== true || !lastPage.isLong) return;
   controller.abort();
   currentSearch.value = { ...search, isLoading: false, progress: null };
 }
@@ -163,13 +166,14 @@ async function* fetchLongPage(parameters: QueryParameters, control: QueryControl
 }
 
 /** Requests the failed page again. */
-export const retrySearch = (): void => void fetchPage(lastPageCursor, true);
+export const retrySearch = (): void => void fetchPage(lastPage, true);
 
-/** `cursor` identifies the page. A null cursor fetches the first page, which replaces all current results. */
-async function fetchPage(cursor: string | null, isRetry = false): Promise<void> {
+/** The first page replaces all current results. */
+async function fetchPage(page: PageRequest, isRetry = false): Promise<void> {
   controller.abort();
   controller = new AbortController();
-  lastPageCursor = cursor;
+  lastPage = page;
+  const { cursor, isLong } = page;
   const { signal: abortSignal } = controller;
   const existingSearch = currentSearch.peek();
   if (existingSearch === null) return;
@@ -193,7 +197,7 @@ async function fetchPage(cursor: string | null, isRetry = false): Promise<void> 
   try {
     let trailer: PageTrailer | null = null;
     const parameters = { ...buildSearchParameters(existingSearch.criteria), turns, after: cursor };
-    const lines = isLongPage(existingSearch)
+    const lines = isLong
       ? fetchLongPage(parameters, { signal: abortSignal, onProgress: (_path, progress) => update({ progress }) })
       : streamJsonLines('/api/v1/traces', parameters, abortSignal);
     for await (const line of lines) {
@@ -218,8 +222,11 @@ async function fetchPage(cursor: string | null, isRetry = false): Promise<void> 
       trailer,
       isLoading: false,
       elapsedMs: Date.now() - requestedAtMs,
-      ...(hasNewResults ? requestTimes : {}),
+      ...(hasNewResults && !isLong ? requestTimes : {}),
     });
+    // A search of the archive is expensive, so the user decides whether it continues.
+    const mustContinue = trailer.truncated === true && !isLong && existingSearch.criteria.includesArchive !== true;
+    if (mustContinue && !abortSignal.aborted) void fetchPage({ cursor: trailer.next, isLong: true });
   } catch (error) {
     update({ error, isLoading: false, traces: existingSearch.traces.length === 0 ? traces : existingSearch.traces });
   }

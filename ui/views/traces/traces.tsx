@@ -193,6 +193,7 @@ export function TracesView() {
     retrySearch();
     if (chart.error !== null) chart.retry();
   };
+  const failedQuery = [chart, count].find((query) => query.error !== null);
   const previewedTrace = isPreviewOpen.value ? currentRow?.trace : undefined;
   return (
     <div class="page traces">
@@ -207,7 +208,9 @@ export function TracesView() {
         <QueryProgress queries={[chart, count]} />
         {isUnfiltered(criteria) ? <RecentChanges /> : null}
       </Overview>
-      {chart.error === null || error !== null ? null : <ErrorMessage error={chart.error} retry={chart.retry} />}
+      {failedQuery === undefined || error !== null ? null : (
+        <ErrorMessage error={failedQuery.error} retry={failedQuery.retry} />
+      )}
       {markedTraceIds.value.length === 0 ? null : (
         <p class="notice">
           {markedTraceIds.value.length === 1 ? (
@@ -264,7 +267,8 @@ function ListFooter({ search, rowCount }: { readonly search: SearchState | null;
   if (search === null) return null;
   const { trailer, traces, isLoading, criteria, progress = null } = search;
   if (progress !== null) return <QueryProgress queries={[{ progress, cancel: cancelLongPage, retry: loadNextPage }]} />;
-  if (trailer === null || (isLoading && traces.length > 0)) return <p class="quiet appears">Searching…</p>;
+  if (trailer === null || (isLoading && (traces.length > 0 || trailer.truncated === true)))
+    return <p class="quiet appears">Searching…</p>;
   return (
     <p class={traces.length === 0 ? 'quiet no-results' : 'quiet'}>
       <span>
