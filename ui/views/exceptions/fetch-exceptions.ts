@@ -90,7 +90,7 @@ export async function fetchExceptions(
 const isAdditive = (counts: ExceptionCounts): boolean => sumSpans(counts.groups) <= counts.total.spans;
 
 /** The groups are ordered most frequent first. No span may be in two groups of `totals` that have the same type. */
-export function summarizeExceptions(
+function summarizeExceptions(
   totals: ExceptionCounts,
   messages: ExceptionCounts | null,
 ): Omit<ExceptionReport, 'periodLabel'> {
