@@ -271,7 +271,8 @@ describe('edge cases', () => {
     const page = await browser.open(`${node.url}/ui/services`);
     await page.getByRole('heading', { name: 'No services' }).waitFor();
     await press(page, 'j', 'Enter', '3');
-    await page.getByText('No service sent spans in the last hour').waitFor();
+    await page.waitForURL('**/ui/map');
+    await page.getByRole('heading', { name: 'No services' }).waitFor();
     await press(page, 'ArrowRight', 'Enter', 't');
     await page.goto(`${node.url}/ui/services/nobody`);
     await page.getByText('nobody sent no spans').waitFor();

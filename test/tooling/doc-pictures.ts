@@ -41,7 +41,7 @@ async function captureSample(browser: TestBrowser, url: string): Promise<void> {
   );
   const explorePath = '/ui/explore?q=service:payment+kind:server&measure=count,p99&by=version';
   await capture('web-ui-explore.png', explorePath, 830, (page) => page.getByRole('table').waitFor());
-  await capture('web-ui-map.png', '/ui/map?last=15m', 480, (page) =>
+  await capture('web-ui-map.png', '/ui/map?last=15m', 660, (page) =>
     page.getByRole('link', { name: /^checkout calls payment/ }).waitFor(),
   );
 }

@@ -37,10 +37,10 @@ test.each([
   const page = createPage(() => null);
   const map = { nodes: [], edges: [], periodSeconds: 60, periodLabel: 'today', ...coverage };
   const describeMap = (center: string | null) => page.show(h(MapHeadline, { map, subgraph: { ...map, center } }));
-  expect((await describeMap(null)) === 'No service sent spans today.').toBe(isComplete);
+  expect((await describeMap(null)) === 'No services today').toBe(isComplete);
   expect((await page.show(h(NoSpans, { coverage }))).includes('No spans')).toBe(isComplete);
   expect(describeHealthyEdges(map, []).startsWith('No calls')).toBe(isComplete);
-  expect((await describeMap('cart')) === 'cart was not seen today.').toBe(isComplete);
+  expect((await describeMap('cart')) === 'cart was not seen today').toBe(isComplete);
 });
 
 test('the story view keeps the warning about an incomplete page after the next page has loaded', async () => {

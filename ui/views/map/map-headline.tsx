@@ -1,6 +1,7 @@
 /** The headline of the map: its size, and the edge that fails most. */
 import type { MapEdge } from '../../../src/common/api-types.ts';
 import { pluralize } from '../../format.ts';
+import { formatPeriodSuffix } from '../../shared/period.ts';
 import { findWorstEdge } from './edge-severity.ts';
 import { formatFailures, formatPercent, isComplete } from '../services/rates.ts';
 import { describeMapSample, isExactMap, isSampledMap, type ServiceMap, type TimedServiceMap } from './service-map.ts';
@@ -8,7 +9,7 @@ import { formatNodeName, NodeName } from './edge-description.tsx';
 import type { Subgraph } from './subgraph.ts';
 
 export function MapHeadline({ map, subgraph }: { readonly map: TimedServiceMap; readonly subgraph: Subgraph }) {
-  const { periodLabel } = map;
+  const periodSuffix = formatPeriodSuffix(map.periodLabel);
   const { center } = subgraph;
   const atLeast = isComplete(map) ? '' : 'at least ';
   if (center === null) {
@@ -16,13 +17,15 @@ export function MapHeadline({ map, subgraph }: { readonly map: TimedServiceMap; 
     if (map.nodes.length === 0)
       return (
         <>
-          {isComplete(map) ? 'No service sent spans' : 'No spans have been counted'} {periodLabel}.
+          {isComplete(map) ? 'No services' : 'No spans counted'}
+          {periodSuffix}
         </>
       );
     return (
       <>
         {atLeast && 'At least '}
-        {pluralize(serviceCount, 'service')} sent spans {periodLabel}.
+        {pluralize(serviceCount, 'service')}
+        {periodSuffix}
       </>
     );
   }
@@ -30,7 +33,8 @@ export function MapHeadline({ map, subgraph }: { readonly map: TimedServiceMap; 
   if (subgraph.nodes.length === 0)
     return (
       <>
-        {name} {isComplete(map) ? 'was not seen' : 'has no counted spans'} {periodLabel}.
+        {name} {isComplete(map) ? 'was not seen' : 'has no counted spans'}
+        {periodSuffix}
       </>
     );
   const callerCount = map.edges.filter(({ to }) => to === center).length;
@@ -38,8 +42,8 @@ export function MapHeadline({ map, subgraph }: { readonly map: TimedServiceMap; 
   return (
     <>
       {name} had {isSampledMap(map) ? 'at least ' : atLeast}
-      {pluralize(callerCount, 'known caller')} and {pluralize(dependencyCount, 'dependency', 'dependencies')}{' '}
-      {periodLabel}.
+      {pluralize(callerCount, 'known caller')} and {pluralize(dependencyCount, 'dependency', 'dependencies')}
+      {periodSuffix}
     </>
   );
 }
