@@ -22,6 +22,8 @@ export async function mcpRoutes(server: FastifyInstance, options: McpOptions): P
     config: { role: 'read' },
     bodyLimit: limits.mcpBodyBytesMax,
     handler: async ({ method, headers, body, principal }, reply) => {
+      // There is no session to end, but Grafana's MCP server probes with this request, and requires status 200.
+      if (method === 'DELETE') return reply.send();
       const request = new Request('http://quorate/mcp', { method, headers: headers as Record<string, string> });
       const response = await handler.fetch(request, {
         ...(method === 'POST' ? { parsedBody: body } : {}),

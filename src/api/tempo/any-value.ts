@@ -3,11 +3,17 @@ import { nsPerMinute, nsPerMs, nsPerSecond, nsPerUs } from '../../common/units.t
 import type { TypedAttribute } from '../../query/traceql/pipeline.ts';
 import type { Scalar } from '../../query/traceql/ast.ts';
 
-/** Returns an OTLP JSON AnyValue. A duration becomes a string such as `1m0.5s`. */
+/**
+ * Returns an OTLP JSON AnyValue. A duration becomes a string such as `1m0.5s`. Grafana cannot read arrays, so a
+ * single element stands for its array, as in Tempo, and any other array becomes a JSON string.
+ */
 export function toAnyValue({ value, type }: Pick<TypedAttribute, 'value' | 'type'>): object {
   if (type === 'duration' && typeof value === 'bigint') return { stringValue: formatGoDuration(value) };
   if (value === undefined) return { stringValue: 'nil' };
-  return typeof value === 'object' ? { arrayValue: { values: value.map(scalarToAnyValue) } } : scalarToAnyValue(value);
+  if (typeof value !== 'object') return scalarToAnyValue(value);
+  if (value.length === 1) return scalarToAnyValue(value[0] as Scalar);
+  const elements = value.map((element) => (typeof element === 'string' ? JSON.stringify(element) : String(element)));
+  return { stringValue: `[${elements.join(',')}]` };
 }
 
 function scalarToAnyValue(value: Scalar): object {

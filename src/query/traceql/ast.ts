@@ -17,8 +17,11 @@ export type Scalar = string | bigint | number | boolean;
 export type TraceqlValue = Scalar | readonly Scalar[] | undefined;
 
 /** Returns a key for grouping. Values of different types have different keys, as do arrays of such values. */
-export const toValueKey = (value: TraceqlValue): string =>
-  `${typeof value} ${typeof value === 'object' ? JSON.stringify(value.map(toValueKey)) : String(value)}`;
+export function toValueKey(value: TraceqlValue): string {
+  if (typeof value !== 'object') return `${typeof value} ${String(value)}`;
+  // A response cannot distinguish a single element from the scalar.
+  return value.length === 1 ? toValueKey(value[0]) : `object ${JSON.stringify(value.map(toValueKey))}`;
+}
 
 export type AttributeField = {
   readonly kind: 'attribute';

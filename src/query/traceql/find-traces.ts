@@ -1,6 +1,8 @@
 /** Searches with TraceQL. The native search finds candidate traces, and the pipeline then runs on each whole trace. */
-import type { TraceSummary } from '../filter/trace-matcher.ts';
-import { search, type SearchOptions } from '../search/search.ts';
+import { dayMs, nsPerMs } from '../../common/units.ts';
+import { TraceMatcher, type TraceSummary } from '../filter/trace-matcher.ts';
+import type { TraceCondition } from '../language/query.ts';
+import { drainSearch, search, type SearchOptions } from '../search/search.ts';
 import type { TimeRangeNs } from '../time-range.ts';
 import { type ProjectedSpanSet, compileProjection } from './projection.ts';
 import { compileStages, type SpanSet } from './pipeline.ts';
@@ -29,9 +31,10 @@ export interface TraceqlSearch {
 
 /** Returns traces in descending order of start time. */
 export async function findTraces(
-  { query, time, limit, maxSpansPerSet }: TraceqlSearch,
+  request: TraceqlSearch,
   options: SearchOptions,
 ): Promise<SearchProgress & { readonly traces: readonly TraceqlResult[] }> {
+  const { query, time, limit, maxSpansPerSet } = request;
   const project = compileProjection(query.spans, maxSpansPerSet);
   const projections = new Map<string, { readonly sets: readonly ProjectedSpanSet[]; readonly rankNs: bigint }>();
   const results = searchTraces(
@@ -47,7 +50,11 @@ export async function findTraces(
     traces.sort((a, b) => (a.summary.startNs > b.summary.startNs ? -1 : 1));
   for (;;) {
     const step = await results.next();
-    if (step.done === true) return { traces: sortNewestFirst().slice(0, limit), searchedToNs: step.value.searchedToNs };
+    if (step.done === true) {
+      const { searchedToNs } =
+        step.value.searchedToNs === null ? await addStraddlingTraces(request, options, traces) : step.value;
+      return { traces: sortNewestFirst().slice(0, limit), searchedToNs };
+    }
     const { sets, rankNs } = projections.get(step.value.traceId) ?? { sets: [], rankNs: 0n };
     projections.delete(step.value.traceId);
     traces.push({ summary: step.value, sets });
@@ -58,6 +65,52 @@ export async function findTraces(
     await results.return({ searchedToNs: null });
     return { traces: traces.slice(0, limit), searchedToNs: null };
   }
+}
+
+/** The number of traces that `addStraddlingTraces` tests per spanset, inside the time range and again before it. */
+const maxStraddlingCandidates = 500;
+const straddlingLookbackNs = BigInt(dayMs) * nsPerMs;
+
+const listGroups = (condition: TraceCondition): TraceCondition[] =>
+  'operands' in condition ? condition.operands.flatMap(listGroups) : [condition];
+
+const requiresSeveralGroups = (condition: TraceCondition): boolean =>
+  'operands' in condition && (condition.kind === 'and' || condition.operands.some(requiresSeveralGroups));
+
+/**
+ * `searchTraces` requires all spansets of `&&` and of structural operators in the time range, which lets the rarest one
+ * drive it. This fills up its `results` with the traces that have only some of them there. Any spanset can match every
+ * trace, so each contributes a limited number of candidates, which include all traces of a rare one.
+ */
+async function addStraddlingTraces(
+  { query, time, limit, maxSpansPerSet }: TraceqlSearch,
+  options: SearchOptions,
+  results: TraceqlResult[],
+): Promise<SearchProgress> {
+  const condition = toCandidateCondition(query.spans);
+  if (!requiresSeveralGroups(condition)) return { searchedToNs: null };
+  const groups = listGroups(condition);
+  const runStages = compileStages(query.spans);
+  const project = compileProjection(query.spans, maxSpansPerSet);
+  const testedIds = new Set(results.map(({ summary }) => summary.traceId));
+  const visit: SearchOptions['visit'] = function* (traceId, spans) {
+    if (testedIds.has(traceId)) return;
+    testedIds.add(traceId);
+    const sets = yield* runStages(yield* buildSpanTree(spans));
+    if (sets.length === 0) return;
+    const matcher = new TraceMatcher({ kind: 'or', operands: groups }, time);
+    yield* matcher.evaluate(spans);
+    if (matcher.rank !== null) results.push({ summary: matcher.summarize(traceId), sets: yield* project(sets) });
+  };
+  const earliestNs = time.fromNs > straddlingLookbackNs ? time.fromNs - straddlingLookbackNs : 0n;
+  for (const range of time.fromNs === 0n ? [time] : [time, { fromNs: earliestNs, toNs: time.fromNs - 1n }])
+    for (const traces of groups) {
+      if (results.length >= limit) return { searchedToNs: null };
+      const request = { traces, time: range, limit: maxStraddlingCandidates, after: null };
+      const { isTruncated } = await drainSearch(search(request, { ...options, isOnlyPage: true, visit }));
+      if (isTruncated) return { searchedToNs: time.fromNs };
+    }
+  return { searchedToNs: null };
 }
 
 /** Yields the traces in which the pipeline finds any spans, after passing their spansets to `visit`. */

@@ -31,6 +31,17 @@ interface Exchange {
 
 const fixtureDirectory = new URL('.', import.meta.url);
 const splitLines = (text: string): string[] => text.trim().split('\n');
+
+interface RecordedArray {
+  readonly arrayValue?: { readonly values: readonly { readonly stringValue?: string; readonly intValue?: string }[] };
+}
+/** Quorate returns an array in a search as a JSON string, because Grafana's table cannot hold one. */
+function flattenArray(key: string, value: unknown): unknown {
+  const { arrayValue } = key === 'value' ? ((value ?? {}) as RecordedArray) : {};
+  const elements = arrayValue?.values.map(({ stringValue, intValue }) => stringValue ?? Number(intValue));
+  return elements === undefined ? value : { stringValue: JSON.stringify(elements) };
+}
+
 const exchanges = splitLines(gunzipSync(readFileSync(new URL('exchanges.jsonl.gz', fixtureDirectory))).toString()).map(
   (line) => JSON.parse(line) as Exchange,
 );
@@ -165,7 +176,9 @@ describe('searches match the recorded responses', () => {
       expect(response.status, text).toBe(acceptedOnlyByQuorate.has(id) ? 200 : status);
       if (status !== 200) expect(text).not.toBe('');
       else if (odd === undefined)
-        expect(normalizeSearch(JSON.parse(text) as SearchBody)).toEqual(normalizeSearch(body as SearchBody));
+        expect(normalizeSearch(JSON.parse(text) as SearchBody)).toEqual(
+          normalizeSearch(JSON.parse(JSON.stringify(body), flattenArray) as SearchBody),
+        );
     },
   );
 });

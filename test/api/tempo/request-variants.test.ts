@@ -343,3 +343,7 @@ test('counts sub-minute steps exactly, even if a longer step would use rollups',
     await busyNode.stop();
   }
 });
+
+test("the probe of Grafana's MCP server succeeds", async () => {
+  expect((await fetch(`${node.url}/tempo/api/mcp`, { method: 'DELETE' })).status).toBe(200);
+});

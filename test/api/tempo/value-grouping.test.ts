@@ -59,7 +59,9 @@ test.each([
   );
   const labelValues = series.map(({ labels }) => labels.find(({ key }) => key === 'span.tags')?.value);
   expect(labelValues).toHaveLength(arrays.length);
-  for (const values of arrays) expect(labelValues).toContainEqual({ arrayValue: { values } });
+  // Grafana cannot read an `arrayValue`.
+  for (const values of arrays)
+    expect(labelValues).toContainEqual(values.length === 1 ? values[0] : { stringValue: '["a","b"]' });
 });
 
 interface LabeledSeries {
