@@ -7,8 +7,8 @@ import { spanKind } from './constants.ts';
 const destinationKey = 'messaging.destination.name';
 const serverAddressKey = 'server.address';
 
-/** In order of preference. An IP address in `server.address` ranks below all of them. */
-export const addressKeys = [
+/** In order of preference, and before the fallbacks of peer-address.ts. An IP address in `server.address` ranks below all of them. */
+export const primaryAddressKeys = [
   'server.service.name',
   'service.peer.name',
   'peer.service',
@@ -18,8 +18,8 @@ export const addressKeys = [
   'net.peer.name',
   'http.host',
 ] as const;
-const rankByKey: ReadonlyMap<string, number> = new Map(addressKeys.map((key, rank) => [key, rank]));
-const keyLengths: ReadonlySet<number> = new Set(addressKeys.map((key) => key.length));
+const rankByKey: ReadonlyMap<string, number> = new Map(primaryAddressKeys.map((key, rank) => [key, rank]));
+const keyLengths: ReadonlySet<number> = new Set(primaryAddressKeys.map((key) => key.length));
 
 /** Whether spans of this kind can have a peer address. */
 export const canHavePeerAddress = (kind: number): boolean => kind >= spanKind.client && kind <= spanKind.consumer;
@@ -34,7 +34,7 @@ export const isAddressKeyLength = (length: number): boolean => keyLengths.has(le
 export function rankAddress(kind: number, key: string, value: string): number | null {
   const rank = rankByKey.get(key) ?? null;
   if (rank === null || value === '' || (kind === spanKind.consumer && key !== destinationKey)) return null;
-  return key === serverAddressKey && isIpAddress(value) ? addressKeys.length : rank;
+  return key === serverAddressKey && isIpAddress(value) ? primaryAddressKeys.length : rank;
 }
 
 /** An IPv6 address has at least two colons, and an IPv4 address has no letters. Neither is true of a host name. */

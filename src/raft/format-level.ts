@@ -18,7 +18,7 @@ export interface FormatRange {
 }
 
 /** The levels that this version can read. */
-export const supportedFormatLevels: FormatRange = { oldest: 1, newest: 15 };
+export const supportedFormatLevels: FormatRange = { oldest: 1, newest: 16 };
 
 /** The first release that can read each level (docs/upgrade.md). */
 export const firstReleaseByFormatLevel: Readonly<Record<number, string>> = {
@@ -37,6 +37,7 @@ export const firstReleaseByFormatLevel: Readonly<Record<number, string>> = {
   13: '1.1.0',
   14: '1.1.0',
   15: '1.1.0',
+  16: '1.2.0',
 };
 
 /** The lowest level that supports `ap` mode. */
@@ -90,6 +91,9 @@ export const minFormatLevelForLeanArchiveFiles = 15;
 /** The lowest level at which every writer applies `--archive-rules`. Any change of their meaning needs a new level. */
 export const minFormatLevelForQueryRules = 15;
 
+/** The lowest level at which blocks use summary format 3, in which a call that has only a URL has an address. */
+export const minFormatLevelForUrlAddresses = 16;
+
 /** The lowest level that a node must support to receive whole packs from the leader. */
 export const minFormatLevelForPackTransfer = 10;
 
@@ -113,7 +117,7 @@ export const isBackupListEntry = ({ kind, payload }: Pick<Entry, 'kind' | 'paylo
  * The levels that add nothing to the log that the `backup` and `archive write` commands of 1.0.0 would misread or drop
  * (rule BK6 in docs/protocol.md). Those commands read up to level `announced`. Raise `newest` only after checking that.
  */
-export const copyCompatibleLevels = { announced: 11, newest: 15 } as const;
+export const copyCompatibleLevels = { announced: 11, newest: 16 } as const;
 
 /** The lowest level at which the log records the safety policy. */
 export const minFormatLevelForPolicy: number = entryKinds.policy.formatLevel;

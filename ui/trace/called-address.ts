@@ -1,4 +1,4 @@
-/** Finds the target of a call or the source of a message, by the same rules as search, charts and the service map. */
+/** Finds the target of a call or the source of a message, as search and the service map do, but without their fallbacks. */
 import { rankAddress, isAddressKeyLength } from '../../src/otlp/address-keys.ts';
 import { attributesTag, keyTag, textTag, valueTag } from '../../src/otlp/span-tags.ts';
 import { WireReader } from '../../src/otlp/wire.ts';

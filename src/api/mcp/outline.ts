@@ -4,11 +4,10 @@
  */
 import { formatDuration, pluralize } from '../../common/format.ts';
 import { nsPerMs } from '../../common/units.ts';
-import { rankAddress, canHavePeerAddress } from '../../otlp/address-keys.ts';
 import { describeRecord, listRecordEvents } from '../../otlp/logs/describe-records.ts';
 import { isPlaceholder } from '../../otlp/logs/placeholder.ts';
 import { bodyKey } from '../../otlp/logs/stored-record.ts';
-import { getDistinguishingAddress } from '../../otlp/peer-address.ts';
+import { findPeerAddress, getDistinguishingAddress } from '../../otlp/peer-address.ts';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import { computeDurationNs, hasFailed, describeFailure, isExceptionEvent } from '../../otlp/span-outcome.ts';
 import { type SpanTreeEntry, walkTree } from '../../otlp/span-tree.ts';
@@ -40,19 +39,8 @@ interface Row extends SpanTreeEntry<DecodedSpan> {
 /** For example, `shop "GET" to ledger.svc`. The address is included because many SDKs name every request `GET`. */
 export function formatOperation(span: DecodedSpan): string {
   const { resource, name } = span;
-  const address = getDistinguishingAddress(name, findPeerAddress(span));
+  const address = getDistinguishingAddress(name, findPeerAddress(span.kind, span.attributes)?.value ?? '');
   return `${toSingleLine(resource.serviceName)} ${quoteName(name)}${address === '' ? '' : ` to ${toSingleLine(address)}`}`;
-}
-
-/** The equivalent of `readPeerAddress` for a decoded span. */
-function findPeerAddress({ kind, attributes }: DecodedSpan): string {
-  if (!canHavePeerAddress(kind)) return '';
-  let [bestAddress, bestRank] = ['', Infinity];
-  for (const [key, value] of attributes) {
-    const rank = typeof value === 'string' ? rankAddress(kind, key, value) : null;
-    if (rank !== null && rank <= bestRank) [bestAddress, bestRank] = [value as string, rank];
-  }
-  return bestAddress;
 }
 
 export const shortenSpanId = ({ spanId }: Pick<DecodedSpan, 'spanId'>): string => spanId.slice(0, shortIdLength);

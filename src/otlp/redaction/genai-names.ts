@@ -5,7 +5,7 @@
  *
  * docs/redaction.md describes these lists to operators.
  */
-import { addressKeys } from '../address-keys.ts';
+import { primaryAddressKeys } from '../address-keys.ts';
 import { genAiKeys, callKindKeys } from '../agents/genai-keys.ts';
 import { bodyKey, severityKey } from '../logs/stored-record.ts';
 
@@ -109,7 +109,7 @@ export const identifierNames: readonly string[] = [
   ...['model', 'finish_reason', 'stop_reason', 'request_id'],
   ...['mcp.method.name', 'mcp.session.id', 'mcp.protocol.version'],
   // General conventions, for errors and the service map.
-  ...addressKeys,
+  ...primaryAddressKeys,
   ...['error.type', 'exception.type'],
   ...['http.request.method', 'http.method', 'http.route'],
   ...['rpc.system', 'rpc.system.name', 'rpc.method', 'rpc.status_code', 'rpc.response.status_code'],

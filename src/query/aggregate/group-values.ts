@@ -1,10 +1,9 @@
 /** Reads the values of a group-by key from spans and from rollup labels. */
-import { addressKeys } from '../../otlp/address-keys.ts';
 import { statusCode as statusCodes, traceIdBytes } from '../../otlp/constants.ts';
 import { recordWriterKey } from '../../otlp/logs/record-event.ts';
 import { toRecordSpelling } from '../../otlp/logs/repeated-exceptions.ts';
 import { listMapNames } from '../../otlp/map-entries.ts';
-import { readPeerAddress } from '../../otlp/peer-address.ts';
+import { addressKeys, readPeerAddress } from '../../otlp/peer-address.ts';
 import { readTenant, readWriter } from '../../otlp/provenance.ts';
 import {
   getResourceAttributes,

@@ -2,7 +2,6 @@
 import { getBucketUpperBoundNs } from '../../common/duration-buckets.ts';
 import type { DurationHistogram } from '../../common/duration-histogram.ts';
 import { nsPerUsNumber } from '../../common/units.ts';
-import { addressKeys } from '../../otlp/address-keys.ts';
 import { readPeerAddress } from '../../otlp/peer-address.ts';
 import { readTenant } from '../../otlp/provenance.ts';
 import {
@@ -17,14 +16,14 @@ import type { RollupLabels } from '../../store/blocks/rollups.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { toTenantLabel } from '../../store/blocks/series-labels.ts';
 import { maxNameBytes } from '../../store/blocks/summary-constants.ts';
-import type { SpanProjection } from '../../store/segments/class-column.ts';
+import { addressProjection, type SpanProjection } from '../../store/segments/class-column.ts';
 import { decodeUtf8, decodeUtf8Range } from '../filter/string-predicates.ts';
 import type { SpanClass } from './aggregator.ts';
 
 /** The parts of a span that determine its labels. */
 export const labelProjection: SpanProjection = {
+  ...addressProjection,
   fieldTags: [nameTag, kindTag, statusTag],
-  attributeKeys: addressKeys,
   readsRoot: true,
 };
 

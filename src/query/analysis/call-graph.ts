@@ -13,7 +13,7 @@ import {
   toSingleValueHistogram,
   mergeDurations,
 } from '../../common/duration-histogram.ts';
-import { addressKeys, canHavePeerAddress } from '../../otlp/address-keys.ts';
+import { canHavePeerAddress, primaryAddressKeys } from '../../otlp/address-keys.ts';
 import { spanIdBytes, spanKind, statusCode as statusCodes, traceIdBytes } from '../../otlp/constants.ts';
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { readPeerAddress } from '../../otlp/peer-address.ts';
@@ -140,7 +140,8 @@ export const systemKeys = {
 } as const;
 const roleColumn = defineClassColumn({
   fieldTags: [kindTag, statusTag],
-  attributeKeys: [...addressKeys, ...Object.values(systemKeys).flat().map(String)],
+  readsFallbackAddress: true,
+  attributeKeys: [...primaryAddressKeys, ...Object.values(systemKeys).flat().map(String)],
 });
 
 interface SelectedColumns extends Pick<Selection, 'verdicts'> {

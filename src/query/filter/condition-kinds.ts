@@ -4,10 +4,10 @@
  * boolean operators.
  */
 import { defaultTenant } from '../../common/tenants.ts';
-import { addressKeys, canHavePeerAddress } from '../../otlp/address-keys.ts';
+import { canHavePeerAddress } from '../../otlp/address-keys.ts';
 import { containsMessageText } from '../../otlp/agents/message-search.ts';
 import { eventNameKey } from '../../otlp/constants.ts';
-import { readPeerAddress } from '../../otlp/peer-address.ts';
+import { addressKeys, readPeerAddress } from '../../otlp/peer-address.ts';
 import { readTenant, readWriter, readRedactionStamp } from '../../otlp/provenance.ts';
 import { decodeResourceAndScope, decodeSpanMessage } from '../../otlp/read-trace.ts';
 import { matchesStamp } from '../../otlp/redaction/redaction-stamp.ts';

@@ -4,6 +4,7 @@
  */
 import { type SeriesLabels, highCardinalityFlag } from '../../store/blocks/block-summary.ts';
 import type { RollupLabels } from '../../store/blocks/rollups.ts';
+import { isUrlKey } from '../../otlp/peer-address.ts';
 import { listMapNames } from '../../otlp/map-entries.ts';
 import { computeFilterHash } from '../../store/blocks/summarizer.ts';
 import { getFilterShard, filterShardCount, ValueFilter } from '../../store/blocks/value-filter.ts';
@@ -142,7 +143,10 @@ export function compileLabelTest(
     // Spans without the attribute have an empty label.
     const requiresAttribute = test.kind === 'equals' && test.text !== '';
     const compiled = requiresAttribute
-      ? keys.map((key) => compileAttributeTest(key, { ...test, isString: true }, shards))
+      ? keys.map((key) =>
+          // An address is only a part of a URL.
+          compileAttributeTest(key, isUrlKey(key) ? { kind: 'exists' } : { ...test, isString: true }, shards),
+        )
       : [];
     return (names, filters) => {
       const predicates = compiled.map((predicate) => predicate(names, filters));

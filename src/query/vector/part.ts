@@ -10,6 +10,7 @@ import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import {
   type ClassColumn,
   defineClassColumn,
+  listProjectedKeys,
   mergeProjections,
   type SpanProjection,
 } from '../../store/segments/class-column.ts';
@@ -76,7 +77,7 @@ export class Fields {
 
   constructor(projection: SpanProjection) {
     const { fieldTags, attributeKeys, readsRoot } = mergeProjections([projection]);
-    const { keys, mapKeys } = listStoredKeys(attributeKeys);
+    const { keys, mapKeys } = listStoredKeys(listProjectedKeys(projection));
     this.attributeKeys = attributeKeys;
     this.packColumn = defineClassColumn(projection);
     this.runColumns = [

@@ -7,14 +7,13 @@
  * length-prefixed attributes. The address of a record is chunk number * chunkBytes + offset.
  */
 import { nsPerMsNumber } from '../../common/units.ts';
-import { addressKeys, rankAddress } from '../../otlp/address-keys.ts';
+import { primaryAddressKeys } from '../../otlp/address-keys.ts';
 import { spanIdBytes, statusCode } from '../../otlp/constants.ts';
-import { readPeerAddress } from '../../otlp/peer-address.ts';
+import { findPeerAddress, readPeerAddress } from '../../otlp/peer-address.ts';
 import { hasBytesAt } from '../../query/filter/string-predicates.ts';
 import type { StoredSpan } from '../../query/scan/block-spans.ts';
 import { addShortAttribute, isShortAttribute } from './short-attributes.ts';
 import {
-  type StringAttribute,
   isOutgoingCall,
   isRequest,
   isIncomingCall,
@@ -214,21 +213,11 @@ function decodeAttributes(bytes: Buffer, start: number, end: number): ReadonlyMa
   return attributes;
 }
 
-const addressKeyBytes = addressKeys.map((key) => Buffer.from(key));
+/** Copying the URL of every call would slow ingest, so calls with only a fallback address are watched together. */
+const addressKeyBytes = primaryAddressKeys.map((key) => Buffer.from(key));
 
-/** Whether the KeyValue message at `start` has one of the `addressKeys`. */
+/** Whether the KeyValue message at `start` has one of the `primaryAddressKeys`. */
 function hasPeerAddressKey(bytes: Uint8Array, start: number): boolean {
   const length = bytes[start + 1];
   return addressKeyBytes.some((key) => key.length === length && hasBytesAt(key, bytes, start + 2));
-}
-
-/** Returns the attribute that best names the target of a call. */
-function findPeerAddress(kind: number, attributes: ReadonlyMap<string, string>): StringAttribute | null {
-  let bestAddress: StringAttribute | null = null;
-  let bestRank = Infinity;
-  for (const [key, value] of attributes) {
-    const rank = rankAddress(kind, key, value) ?? Infinity;
-    if (rank < bestRank) [bestAddress, bestRank] = [{ key, value }, rank];
-  }
-  return bestAddress;
 }

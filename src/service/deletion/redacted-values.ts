@@ -2,7 +2,7 @@
  * Determines how redaction affects one test of a deletion's condition. The stamp of each span
  * (otlp/redaction/redaction-stamp.ts) records what may have changed, so the results apply to any history of flags.
  */
-import { addressKeys } from '../../otlp/address-keys.ts';
+import { addressKeys } from '../../otlp/peer-address.ts';
 import { AttributeNames } from '../../otlp/attribute-names.ts';
 import { placeholderKey, unsampledKey } from '../../otlp/logs/placeholder.ts';
 import { bodyKey } from '../../otlp/logs/stored-record.ts';

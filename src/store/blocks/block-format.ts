@@ -76,6 +76,8 @@ export const sectionTags = {
    *   the high bits; number of buckets
    * - per row and non-empty bucket: the delta-encoded fine bucket number (see duration-buckets.ts); the span count
    *
+   * Format 3, used from format level 16, differs only in the attributes that can give a span its called address.
+   *
    * Log records contribute their attributes, but belong to no series. If the block has any, the table ends with the
    * range of their times, as two u64 milliseconds.
    */
@@ -137,6 +139,11 @@ export function readBlockIdAt(bytes: Uint8Array, offset: number): string {
  * ID of a local block is its position in the node's local log.
  */
 const localFlag = 1;
+/**
+ * Set in `flags` if the block's summary has format 3. A single-frame block stores no summary, and every node must
+ * compute the same one for it, before and after an upgrade.
+ */
+export const urlAddressFlag = 2;
 const originBytes = 8;
 
 /** The ID of a local block (rule H2). `origin` is the first 16 hex digits of the disk's incarnation. */

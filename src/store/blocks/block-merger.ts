@@ -16,6 +16,7 @@ import {
   readBlockIdAt,
   readRecordCount,
   sectionTags,
+  urlAddressFlag,
 } from './block-format.ts';
 import { BlockReader, type Slice } from './block-reader.ts';
 import { FingerprintTable } from './fingerprint.ts';
@@ -78,7 +79,7 @@ export class BlockMerger {
     return encodeBlock({
       bootId,
       counter,
-      flags: 0,
+      flags: headers.some(({ flags }) => (flags & urlAddressFlag) !== 0) ? urlAddressFlag : 0,
       spanCount: headers.reduce((sum, { spanCount }) => sum + spanCount, 0),
       minStartUnixNano: headers.map((header) => header.minStartUnixNano).reduce((a, b) => (a < b ? a : b)),
       maxEndUnixNano: headers.map((header) => header.maxEndUnixNano).reduce((a, b) => (a > b ? a : b)),

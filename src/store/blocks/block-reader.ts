@@ -10,8 +10,9 @@ import {
   readBlockHeader,
   sectionHeaderBytes,
   sectionTags,
+  urlAddressFlag,
 } from './block-format.ts';
-import { type BlockSummary, decodeSummary, latestSummaryFormat, type SummaryFormat } from './block-summary.ts';
+import { type BlockSummary, decodeSummary, type SummaryFormat } from './block-summary.ts';
 import type { Section } from './block-encoding.ts';
 import { type ClosedFrame, decodeScopes } from './frame-writer.ts';
 import type { BlockScope } from './scope-table.ts';
@@ -223,8 +224,13 @@ export class BlockReader {
     );
   }
 
-  /** Computes the summary from the spans. Defaults to the latest format, which is the most detailed. */
-  summarize(summarizer: Summarizer, timeMs: number, format: SummaryFormat = latestSummaryFormat): BlockSummary {
+  /** The format of a summary that is computed on demand. It always has rollups. */
+  get #computedFormat(): SummaryFormat {
+    return (this.header.flags & urlAddressFlag) === 0 ? 2 : 3;
+  }
+
+  /** Computes the summary from the spans. */
+  summarize(summarizer: Summarizer, timeMs: number, format = this.#computedFormat): BlockSummary {
     return runSync(this.summarizeIncrementally(summarizer, timeMs, format));
   }
 
@@ -232,7 +238,7 @@ export class BlockReader {
   *summarizeIncrementally(
     summarizer: Summarizer,
     timeMs: number,
-    format: SummaryFormat = latestSummaryFormat,
+    format = this.#computedFormat,
   ): Generator<void, BlockSummary, void> {
     summarizer.begin(timeMs, format);
     for (const { raw, end, scopes } of this.frames()) {

@@ -13,7 +13,7 @@ import type { Codec } from '../../platform/codec.ts';
 import type { Section } from './block-encoding.ts';
 import { sectionTags } from './block-format.ts';
 import { CorruptionError } from '../storage-errors.ts';
-import { minFormatLevelForRollups } from '../../raft/format-level.ts';
+import { minFormatLevelForRollups, minFormatLevelForUrlAddresses } from '../../raft/format-level.ts';
 import { decodeCompressed, encodeCompressed, getUint64, setUint64, toDataView } from '../record.ts';
 import { ByteWriter, type StringColumn, VarintReader } from '../varint.ts';
 import { BlockRollups } from './block-rollups.ts';
@@ -99,13 +99,18 @@ export function getSeriesLabels(
 
 /**
  * The format of a summary's table. Format 1 has a duration histogram per series. Format 2 has one per series and
- * minute, and also distinguishes series by service version and called address.
+ * minute, and also distinguishes series by service version and called address. Format 3 has the same layout, but
+ * also derives addresses from the fallback keys of otlp/peer-address.ts.
  */
-export type SummaryFormat = 1 | 2;
+export type SummaryFormat = 1 | 2 | 3;
+
+/** Decodes a stored format number. */
+export const toSummaryFormat = (number: number | undefined): SummaryFormat =>
+  number === 2 || number === 3 ? number : 1;
 
 /** Returns the latest format that all nodes can read at this format level. */
 export const getSummaryFormat = (formatLevel: number): SummaryFormat =>
-  formatLevel >= minFormatLevelForRollups ? 2 : 1;
+  formatLevel >= minFormatLevelForUrlAddresses ? 3 : formatLevel >= minFormatLevelForRollups ? 2 : 1;
 
 export class BlockSummary {
   readonly format: SummaryFormat;
@@ -159,7 +164,7 @@ export interface FilterBytes {
   readonly bytes: Uint8Array;
 }
 
-export const latestSummaryFormat: SummaryFormat = 2;
+export const latestSummaryFormat: SummaryFormat = 3;
 const saltBytes = 4;
 const location = 'block summary';
 
@@ -247,15 +252,15 @@ export function decodeSummary(table: Uint8Array, filter: Uint8Array, codec: Code
   const rawTable = decodeCompressed(table, latestSummaryFormat, codec, location);
   if (filter.length <= saltBytes || (filter.length - saltBytes) % filterShardCount !== 0)
     throw new CorruptionError(location, 'data is truncated');
-  return new BlockSummary(table[0] === 2 ? 2 : 1, rawTable, {
+  return new BlockSummary(toSummaryFormat(table[0]), rawTable, {
     salt: toDataView(filter).getInt32(0),
     bytes: filter.slice(saltBytes),
   });
 }
 
 /**
- * Merges the series that differ only in version or called address, which searches ignore. Both summary formats
- * therefore give the same result for the same spans, except that format 2 keeps the service of overflow series.
+ * Merges the series that differ only in version or called address, which searches ignore. All summary formats
+ * therefore give the same result for the same spans, except that format 1 omits the service of overflow series.
  */
 function toSearchSeries(columns: SummaryRollupColumns): SeriesWithCounts {
   const { searchIds, count } = assignSearchIds(columns);

@@ -68,7 +68,7 @@ export class Summarizer {
   /** Starts a new summary, reusing the memory of the previous one. */
   begin(blockTimeMs: number, format: SummaryFormat): void {
     this.#instance ??= WasmSummarizer.acquire();
-    this.#instance.wasm.begin(blockTimeMs - nearRangeMs.before, blockTimeMs + nearRangeMs.after, format === 2);
+    this.#instance.wasm.begin(blockTimeMs - nearRangeMs.before, blockTimeMs + nearRangeMs.after, format);
     this.#format = format;
     this.#services.clear();
     this.#tenantIds.clear();

@@ -6,7 +6,7 @@ import { toDataView } from '../record.ts';
 type Address = number;
 
 interface WasmFunctions {
-  readonly begin: (firstNearMs: number, lastNearMs: number, withRollups: boolean) => void;
+  readonly begin: (firstNearMs: number, lastNearMs: number, format: number) => void;
   readonly readResource: (start: Address, end: Address) => void;
   readonly addScope: (service: number, deployment: number) => void;
   readonly addFrame: (start: Address, end: Address) => void;

@@ -13,7 +13,7 @@ import { digestSizeBytes } from '../../platform/digest.ts';
 import { asHash, asIndex, asTerm, type Entry, type EntryHash, entryKinds } from '../../raft/types.ts';
 import type { Section } from '../blocks/block-encoding.ts';
 import type { BlockHeader } from '../blocks/block-format.ts';
-import type { SummaryFormat } from '../blocks/block-summary.ts';
+import { type SummaryFormat, toSummaryFormat } from '../blocks/block-summary.ts';
 import { computeEntryHash, kindsByCode } from '../log/entry.ts';
 import { getUint32, setUint32, toHex } from '../record.ts';
 import { ByteWriter, VarintReader } from '../varint.ts';
@@ -196,7 +196,7 @@ class EntryTableReader {
       counter: boot.counter,
       flags,
       timeRange,
-      summary: format === 0 ? null : { format: format === 1 ? 1 : 2, blockTimeMs: timeMs + numbers.readSigned() },
+      summary: format === 0 ? null : { format: toSummaryFormat(format), blockTimeMs: timeMs + numbers.readSigned() },
       otherSections: this.#readList(() => [numbers.readByte(), this.#readBytes()] as const),
       scopeNumbers: this.#readList(() => numbers.readVarint()),
       contentChecksum: getUint32(this.#bytes.readBytes(4), 0),

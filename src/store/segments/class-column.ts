@@ -4,8 +4,10 @@
  * A span that the pack stores verbatim represents its own class.
  */
 import { KiB } from '../../common/units.ts';
+import { primaryAddressKeys } from '../../otlp/address-keys.ts';
+import { fallbackAddressKeys } from '../../otlp/peer-address.ts';
 import { spanIdBytes } from '../../otlp/constants.ts';
-import { eventsTag, parentSpanIdTag } from '../../otlp/span-fields.ts';
+import { eventsTag, kindTag, parentSpanIdTag } from '../../otlp/span-fields.ts';
 import { growArray } from '../blocks/grow-array.ts';
 import { PairTable } from '../blocks/pair-table.ts';
 import { FieldBuffer } from '../packs/field-buffer.ts';
@@ -53,17 +55,31 @@ export interface SpanProjection {
   readonly attributeKeys?: readonly string[];
   /** Whether `SpanFields.isRoot` must hold for the partial span exactly if it holds for the spans. */
   readonly readsRoot?: boolean;
+  /** Whether the calls without a primary address must keep their `fallbackAddressKeys`. */
+  readonly readsFallbackAddress?: boolean;
 }
+
+/** What `readPeerAddress` reads. */
+export const addressProjection: SpanProjection = {
+  fieldTags: [kindTag],
+  attributeKeys: primaryAddressKeys,
+  readsFallbackAddress: true,
+};
 
 export const mergeProjections = (projections: readonly SpanProjection[]): Required<SpanProjection> => ({
   fieldTags: [...new Set(projections.flatMap(({ fieldTags = [] }) => fieldTags))].toSorted((a, b) => a - b),
   attributeKeys: [...new Set(projections.flatMap(({ attributeKeys = [] }) => attributeKeys))].toSorted(),
   readsRoot: projections.some(({ readsRoot = false }) => readsRoot),
+  readsFallbackAddress: projections.some(({ readsFallbackAddress = false }) => readsFallbackAddress),
 });
+
+/** Returns all attributes that a partial span may need. */
+export const listProjectedKeys = ({ attributeKeys = [], readsFallbackAddress }: SpanProjection): readonly string[] =>
+  readsFallbackAddress === true ? [...new Set([...attributeKeys, ...fallbackAddressKeys])] : attributeKeys;
 
 export function defineClassColumn(projection: SpanProjection): ColumnSpec<ClassColumn> {
   const normalized = mergeProjections([projection]);
-  const stored = listStoredKeys(normalized.attributeKeys);
+  const stored = listStoredKeys(listProjectedKeys(normalized));
   const keys = [...stored.keys, ...stored.mapKeys];
   const isSelected = (column: PackColumn): boolean =>
     column.level === scopeLevel ||

@@ -126,36 +126,52 @@ const producerKind: u32 = 4;
 const consumerKind: u32 = 5;
 const clientKind: u32 = 3;
 
-/** The attribute keys that hold addresses, indexed by length. All of them have different lengths. */
-const addressKeys: usize = memory.data(32 * 32);
-/** The priority of each address key, indexed by length; higher is better. 0 means that no key has this length. */
+/** The attribute keys that hold addresses, indexed by rank; higher is better. */
+const addressKeys: usize = memory.data(16 * 32);
+/** The best rank of the keys of each length, or 0 if no key has that length. */
 const ranks: usize = memory.data(256);
+/** Per rank: the next lower rank whose key has the same length, or 0. */
+const nextRanks: usize = memory.data(16);
 
+/** Keys must be added in ascending order of rank. */
 function addKey(key: string, rank: u8): u8 {
-  writeAscii(key, addressKeys + (<usize>key.length << 5));
+  writeAscii(key, addressKeys + (<usize>rank << 5));
+  store<u8>(nextRanks + rank, load<u8>(ranks + key.length));
   store<u8>(ranks + key.length, rank);
   return rank;
 }
 
-addKey('server.service.name', 9);
-addKey('service.peer.name', 8);
-addKey('peer.service', 7);
-const serverAddressRank = addKey('server.address', 6);
-const destinationRank = addKey('messaging.destination.name', 5);
-addKey('rpc.service', 4);
-addKey('net.peer.name', 3);
-addKey('http.host', 2);
-/** The rank of `server.address` if its value is an IP address. */
-const ipAddressRank: u8 = 1;
+addKey('network.peer.address', 1);
+const oldUrlRank = addKey('http.url', 2);
+const urlRank = addKey('url.full', 3);
+const oldDestinationRank = addKey('messaging.destination', 4);
+/** The rank of `server.address` if its value is an IP address. The keys below it are fallbacks. */
+const ipAddressRank: u8 = 5;
+addKey('http.host', 6);
+addKey('net.peer.name', 7);
+addKey('rpc.service', 8);
+const destinationRank = addKey('messaging.destination.name', 9);
+const serverAddressRank = addKey('server.address', 10);
+addKey('peer.service', 11);
+addKey('service.peer.name', 12);
+addKey('server.service.name', 13);
 
-let addressRank: u8 = 0;
+/** The lowest rank that counts in the current summary format. */
+let minAddressRank: u8 = 1;
+
+export function useFallbackAddresses(isEnabled: bool): void {
+  minAddressRank = isEnabled ? 1 : ipAddressRank;
+}
+
+/** The rank that an attribute needs to become the address. It is never 0. */
+let addressRank: u8 = 1;
 /** The best address found since `resetAddress`. The range is empty if there is none. */
 export let addressStart: usize = 0;
 export let addressEnd: usize = 0;
 
 @inline
 export function resetAddress(): void {
-  addressRank = 0;
+  addressRank = minAddressRank;
   addressStart = addressEnd = 0;
 }
 
@@ -168,7 +184,7 @@ export function canHaveAddress(kind: u32): bool {
 @inline
 export function matchAddressAttribute(start: usize, end: usize, kind: u32): void {
   const keyLength = peekKeyLength(start, end);
-  if (keyLength >= 0 && load<u8>(ranks + keyLength) === 0) return;
+  if (keyLength >= 0 && load<u8>(ranks + keyLength) < addressRank) return;
   readAddress(start, end, kind);
 }
 
@@ -177,13 +193,46 @@ function readAddress(start: usize, end: usize, kind: u32): void {
   const length = keyEnd - keyStart;
   if (length >= 32 || stringStart === stringEnd) return;
   let rank = load<u8>(ranks + length);
-  if (rank === 0 || !isEqual(addressKeys + (length << 5), keyStart, <i32>length)) return;
-  if (kind > producerKind && rank !== destinationRank) return;
+  while (rank !== 0 && !isEqual(addressKeys + (<usize>rank << 5), keyStart, <i32>length))
+    rank = load<u8>(nextRanks + rank);
+  if (kind > producerKind && rank !== destinationRank && rank !== oldDestinationRank) return;
   if (rank === serverAddressRank && isIp(stringStart, stringEnd)) rank = ipAddressRank;
   if (rank < addressRank) return;
+  if ((rank === urlRank || rank === oldUrlRank) && !narrowToHost()) return;
   addressRank = rank;
   addressStart = stringStart;
   addressEnd = stringEnd;
+}
+
+/** Narrows the string of `readAttribute` from a URL to its host. Returns false if it has none. */
+function narrowToHost(): bool {
+  let start = stringStart;
+  while (start < stringEnd && isSchemeByte(load<u8>(start))) start += 1;
+  if (start === stringStart || start + 3 > stringEnd) return false;
+  // ://
+  if (load<u8>(start) !== 0x3a || load<u16>(start + 1) !== 0x2f2f) return false;
+  start += 3;
+  let authorityEnd = start;
+  for (; authorityEnd < stringEnd; authorityEnd += 1) {
+    const byte = load<u8>(authorityEnd);
+    // The authority ends at / ? or #, and the credentials at @.
+    if (byte === 0x2f || byte === 0x3f || byte === 0x23) break;
+    if (byte === 0x40) start = authorityEnd + 1;
+  }
+  // The host is in brackets, or ends at a colon.
+  const hasBracket = start < authorityEnd && load<u8>(start) === 0x5b;
+  const terminator: u8 = hasBracket ? 0x5d : 0x3a;
+  stringStart = stringEnd = hasBracket ? start + 1 : start;
+  while (stringEnd < authorityEnd && load<u8>(stringEnd) !== terminator) stringEnd += 1;
+  return stringStart < stringEnd;
+}
+
+/** Letters, digits and + - . */
+@inline
+function isSchemeByte(byte: u8): bool {
+  const lowercase = byte | 0x20;
+  if ((lowercase >= 0x61 && lowercase <= 0x7a) || (byte >= 0x30 && byte <= 0x39)) return true;
+  return byte === 0x2b || byte === 0x2d || byte === 0x2e;
 }
 
 /**

@@ -20,7 +20,7 @@ import { addAttribute, addAttributes, resetAttributes } from './attributes';
 import { cursor, hashBytes, readVarint, skipValue } from './bytes';
 import { Name, maxNames, nameSlots, none, internName } from './names';
 import { resetRows, countInRow } from './rollup-rows';
-import { addressEnd, addressStart, resetAddress, canHaveAddress, matchAddressAttribute } from './string-labels';
+import { addressEnd, addressStart, resetAddress, canHaveAddress, matchAddressAttribute, useFallbackAddresses } from './string-labels';
 
 export {
   addAttribute, addName, attributeNames, attributeTexts, countFew, fillFilter, filterHash, hasMoreNames, namesSize, pairsOfName,
@@ -324,11 +324,12 @@ const nsPerMs: u64 = 1_000_000;
 
 /**
  * Clears the state of the previous block and keeps its memory. Spans that start in [firstNearMs, lastNearMs] are near
- * the block time. `withRollups` selects format 2.
+ * the block time. `format` is the summary format.
  */
-export function begin(firstNearMs: f64, lastNearMs: f64, withRollups: bool): void {
-  hasRollups = withRollups;
-  if (withRollups) {
+export function begin(firstNearMs: f64, lastNearMs: f64, format: u32): void {
+  hasRollups = format >= 2;
+  useFallbackAddresses(format >= 3);
+  if (hasRollups) {
     resetRows();
     memory.fill(addressSlots, 0, 2 * nameSlots);
     memory.fill(addressCounts, 0, <usize>servicesCapacity);
