@@ -49,6 +49,8 @@ export class TracePager {
   gaps: readonly Gap[] = [];
   /** Whether the archive has traces that have expired from the log, and that the search did not cover. */
   hasSkippedArchive = false;
+  /** Whether a search with `order`, which has a single page, has timed out. */
+  isRankingIncomplete = false;
 
   constructor(url: string, parameters: SearchParameters) {
     this.#url = url;
@@ -72,7 +74,8 @@ export class TracePager {
   /** Yields up to `maxTraces` more traces. Calls `onContinue` before each follow-up request. */
   async *fetchNext(maxTraces: number, onContinue: () => void): AsyncGenerator<TraceOverview, void, undefined> {
     let remainingCount = maxTraces;
-    this.#usesLongQueries ||= maxTraces === Infinity;
+    const isRanked = (this.#parameters['order'] ?? null) !== null;
+    this.#usesLongQueries ||= maxTraces === Infinity || isRanked;
     for (;;) {
       const pageSize = this.#usesLongQueries ? limits.searchResultsMax : maxTracesPerPage;
       const limit = String(Math.min(remainingCount, pageSize));
@@ -82,6 +85,7 @@ export class TracePager {
         : this.#streamPage(path);
       remainingCount -= traceCount;
       this.#usesLongQueries ||= trailer.truncated;
+      this.isRankingIncomplete = isRanked && trailer.truncated;
       if (trailer.next !== null && trailer.next === this.#cursor)
         throw new CommandError(`the search is making no progress on ${this.#url}: use --url to select another node`);
       this.#cursor = trailer.next;

@@ -1,9 +1,10 @@
-/** Formats wall-clock times in the local time zone. */
+/** Formats wall-clock times in the local time zone, or in `timeZone` if it is given. */
+import { toWallMs } from '../../common/time-zone.ts';
 
 /** Returns a time such as `2026-12-21 13:52:07.123`. */
-export function formatLocalTime(ms: number): string {
-  const offsetMs = new Date(ms).getTimezoneOffset() * 60_000;
-  return new Date(ms - offsetMs).toISOString().slice(0, -1).replace('T', ' ');
+export function formatLocalTime(ms: number, timeZone: string | null = null): string {
+  const wallMs = timeZone === null ? ms - new Date(ms).getTimezoneOffset() * 60_000 : toWallMs(timeZone, ms);
+  return new Date(wallMs).toISOString().slice(0, -1).replace('T', ' ');
 }
 
 /** Like `formatLocalTime`, but appends the zone: `2026-12-21 13:52:07.123 +01:00`, or ` UTC` if the offset is zero. */
@@ -16,10 +17,11 @@ export function formatZonedTime(ms: number): string {
 }
 
 /** Formats a time to the minute, and omits the date if it is today: `13:52`, `2026-12-20 13:52`. */
-export function formatShortTime(ms: number): string {
-  const time = formatLocalTime(ms).slice(0, 16);
-  return formatLocalDate(ms) === formatLocalDate(Date.now()) ? time.slice(11) : time;
+export function formatShortTime(ms: number, timeZone: string | null = null): string {
+  const time = formatLocalTime(ms, timeZone).slice(0, 16);
+  return formatLocalDate(ms, timeZone) === formatLocalDate(Date.now(), timeZone) ? time.slice(11) : time;
 }
 
 /** Returns a date such as `2026-12-21`. */
-export const formatLocalDate = (ms: number): string => formatLocalTime(ms).slice(0, 10);
+export const formatLocalDate = (ms: number, timeZone: string | null = null): string =>
+  formatLocalTime(ms, timeZone).slice(0, 10);

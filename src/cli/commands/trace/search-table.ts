@@ -18,6 +18,8 @@ export interface SearchTableOptions {
    * row number. Otherwise each row has everything that another program needs.
    */
   readonly isCompact: boolean;
+  /** Defaults to the local zone. */
+  readonly timeZone?: string | null;
 }
 
 const minRootWidth = 12;
@@ -33,10 +35,11 @@ export class SearchTable {
   /** The widths of the columns for the root span and for the other services. */
   readonly #rootWidth: number;
   readonly #servicesWidth: number;
-  #lastPrintedDate = formatLocalDate(Date.now());
+  #lastPrintedDate: string;
 
   constructor(options: SearchTableOptions) {
     this.#options = options;
+    this.#lastPrintedDate = formatLocalDate(Date.now(), options.timeZone);
     this.#colorize = createColorizer(options.color);
     const availableWidth = options.width - getDisplayWidth(this.#padCells('', '', '', '', '', '').join('  ')) - 2;
     this.#rootWidth =
@@ -45,7 +48,14 @@ export class SearchTable {
   }
 
   renderHeader(): string {
-    const cells = this.#padCells('', 'TIME (LOCAL)', 'TRACE', 'DURATION', 'SPANS', 'ERR');
+    const cells = this.#padCells(
+      '',
+      (this.#options.timeZone ?? null) === null ? 'TIME (LOCAL)' : 'TIME',
+      'TRACE',
+      'DURATION',
+      'SPANS',
+      'ERR',
+    );
     cells.push(...(this.#servicesWidth === 0 ? ['ROOT'] : ['ROOT'.padEnd(this.#rootWidth), 'OTHER SERVICES']));
     return this.#colorize('dim', cells.join('  '));
   }
@@ -53,7 +63,7 @@ export class SearchTable {
   renderRow(rowNumber: number, trace: TraceOverview): string {
     const { traceId, startNs, durationNs, root, spans, errors, services } = trace;
     const startMs = Number(BigInt(startNs) / nsPerMs);
-    const time = formatLocalTime(startMs);
+    const time = formatLocalTime(startMs, this.#options.timeZone);
     const { isCompact } = this.#options;
     const cells = this.#padCells(
       String(rowNumber),
@@ -99,7 +109,7 @@ export class SearchTable {
 
   /** Compact rows show only the time of day, so a separate line marks each change of date. */
   #renderDateLine(startMs: number): string {
-    const date = formatLocalDate(startMs);
+    const date = formatLocalDate(startMs, this.#options.timeZone);
     if (!this.#options.isCompact || date === this.#lastPrintedDate) return '';
     this.#lastPrintedDate = date;
     return `${this.#colorize('bold', date)}\n`;
@@ -112,7 +122,7 @@ export type Histogram = Pick<ApiResponse<'getSpanHistogram'>, 'fromMs' | 'stepMs
 const maxHistogramColumns = 60;
 
 /** Returns a line such as `13:00 ▁▂█▅ 14:00  1,234 spans, 12 errors`, or null if there are no spans. */
-export function renderHistogram(histogram: Histogram, { width, color }: SearchTableOptions): string | null {
+export function renderHistogram(histogram: Histogram, { width, color, timeZone }: SearchTableOptions): string | null {
   const { stepMs, searchedTo: countedFromNs } = histogram;
   const countedFromMs = countedFromNs === null ? 0 : Number(BigInt(countedFromNs) / nsPerMs);
   const firstStep = Math.max(0, Math.floor((countedFromMs - histogram.fromMs) / stepMs));
@@ -121,7 +131,10 @@ export function renderHistogram(histogram: Histogram, { width, color }: SearchTa
   if (total === 0) return null;
   const errors = histogram.errors.slice(firstStep);
   const fromMs = histogram.fromMs + firstStep * stepMs;
-  const [fromLabel, toLabel] = [formatShortTime(fromMs), formatShortTime(fromMs + counts.length * stepMs)];
+  const [fromLabel, toLabel] = [
+    formatShortTime(fromMs, timeZone),
+    formatShortTime(fromMs + counts.length * stepMs, timeZone),
+  ];
   const errorCount = sumNumbers(errors);
   const summary = pluralize(total, 'span') + (errorCount === 0 ? '' : `, ${pluralize(errorCount, 'error')}`);
   const columns = Math.max(

@@ -31,6 +31,7 @@ interface GroupSettings {
   readonly sort: keyof typeof groupOrders;
   readonly json: boolean;
   readonly limit: number;
+  readonly 'time-zone'?: string | null;
 }
 
 export async function showGroups(
@@ -65,7 +66,7 @@ export async function showGroups(
     ...(unsetGroup === null ? [] : [formatRow('(not set)', unsetGroup)]),
   ];
   const fromMs = Math.max(response.fromMs, response.summarisedFrom ?? 0);
-  const sinceText = `since ${formatShortTime(fromMs)}`;
+  const sinceText = `since ${formatShortTime(fromMs, settings['time-zone'])}`;
   if (rows.length === 0) {
     await printAll([
       isPartial

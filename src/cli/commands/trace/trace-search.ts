@@ -3,6 +3,8 @@ import { pluralize } from '../../../common/format.ts';
 import type { TraceOverview } from '../../../common/api-types.ts';
 import { hasGap, isUndecidedGap, listFaults } from '../../../common/gaps.ts';
 import { groupOrderNames } from '../../../common/group-orders.ts';
+import { limits } from '../../../common/limits.ts';
+import { nsPerMs } from '../../../common/units.ts';
 import { connectionSettings } from '../../../config/client-flags.ts';
 import { parseCount, createBooleanSetting, createChoiceSetting } from '../../../config/flag-values.ts';
 import { ConfigError, InvalidValue, defineSettings } from '../../../config/settings.ts';
@@ -15,7 +17,8 @@ import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { reportQueryError, defaultTableWidth } from './query-error.ts';
-import { consistencySetting, jsonLinesSetting, archiveSearchSetting, searchRangeSettings } from './query-settings.ts';
+import { consistencySetting, jsonLinesSetting, archiveSearchSetting } from './query-settings.ts';
+import { reportRangeSettings, resolveReportRange, toBoundMs } from './report-range.ts';
 import {
   type Histogram,
   renderHistogram,
@@ -38,6 +41,7 @@ const examples = `Examples:
   quorate trace search service:checkout '>200ms'      quote > to protect it from the shell
   quorate trace search 'operation:"GET /cart"'        wrap double quotes in single quotes
   quorate trace search '*=4711'                       any attribute with this value
+  quorate trace search service:checkout --sort longest --range yesterday
   quorate trace search user.id=4711 --archive --from 2026-03-01
 
 To count or measure the matches instead of listing them, use \`quorate trace aggregate\`:
@@ -65,10 +69,15 @@ export const searchSettings = defineSettings({
         : text,
     default: '<none>',
   },
-  sort: createChoiceSetting(groupOrderNames, 'calls', 'Sorts the --by groups by this measure, highest first.'),
+  sort: createChoiceSetting(
+    groupOrderNames,
+    'calls',
+    'Sorts the --by groups by this measure, highest first. Without --by, `longest` lists the longest traces instead of the newest.',
+  ),
   all: createBooleanSetting('Shows all matching traces, ignoring --limit.'),
   archive: archiveSearchSetting,
-  ...searchRangeSettings,
+  ...reportRangeSettings,
+  to: { ...reportRangeSettings.to, description: 'End of the time range, in the same format as --from.' },
   json: jsonLinesSetting,
   ...connectionSettings,
   consistency: consistencySetting,
@@ -83,17 +92,22 @@ export const traceSearch = defineClientCommand({
   run: async (flags, argv) => {
     const query = getArgumentValues(argv, 'query').join(' ');
     const settings = flags.all ? { ...flags, limit: Number.POSITIVE_INFINITY } : flags;
-    const { from, to, consistency, archive } = settings;
+    const { consistency, archive } = settings;
+    const { from, to } = resolveReportRange(settings);
     if (archive && settings.by !== null)
       throw new ConfigError(
         '--by cannot be combined with --archive: omit --archive, or query the archive files with DuckDB',
       );
-    const parameters = { q: query, from, to, consistency, archive: archive ? 'true' : null };
+    const groupParameters = { q: query, from, to, consistency, archive: archive ? 'true' : null };
     if (settings.by !== null) {
-      await showGroups(settings.by, parameters, settings).catch((error: unknown) => reportQueryError(query, error));
+      await showGroups(settings.by, groupParameters, settings).catch((error: unknown) =>
+        reportQueryError(query, error),
+      );
       return;
     }
-    if (settings.sort !== 'calls') throw new ConfigError('--sort requires --by, for example --by service');
+    // A search includes the end of its range, which for a calendar range is the start of the next one.
+    const lastTime = settings.range === null || to === null ? to : String(BigInt(toBoundMs(to)) * nsPerMs - 1n);
+    const parameters = { ...groupParameters, to: lastTime, order: getTraceOrder(settings) };
     const pager = new TracePager(settings.url, parameters);
     const bar = new ProgressBar();
     bar.clearOnInterrupt();
@@ -107,26 +121,48 @@ export const traceSearch = defineClientCommand({
     for (const warning of pager.warnings) process.stderr.write(`${sanitizeForTerminal(warning)}\n`);
     const failure = formatGapWarning(omitCellGaps(pager.gaps).filter(isFailureGap), 'time range');
     if (failure !== null) throw new CommandError(`the result is incomplete. ${failure}`);
+    if (pager.isRankingIncomplete)
+      throw new CommandError(
+        'the result is incomplete. The search timed out, so longer traces may exist: narrow the time range',
+      );
   },
 });
 
 type SearchSettings = ClientSettings<typeof searchSettings>;
 
+/** Returns the `order` parameter of the search. Throws ConfigError. */
+function getTraceOrder({ sort, archive, limit }: SearchSettings): 'longest' | null {
+  if (sort === 'calls') return null;
+  if (sort !== 'longest')
+    throw new ConfigError('--sort requires --by, for example --by service. Only `longest` also sorts traces');
+  if (archive) throw new ConfigError('--sort longest cannot be combined with --archive');
+  if (limit > limits.searchResultsMax)
+    throw new ConfigError(
+      `--sort longest lists at most ${limits.searchResultsMax} traces: use a lower --limit, without --all`,
+    );
+  return sort;
+}
+
 /** Yields the next traces, and shows a status line on stderr while the search continues without results. */
-async function* fetchWithProgress(pager: TracePager, limit: number, bar: ProgressBar): AsyncGenerator<TraceOverview> {
+async function* fetchWithProgress(
+  pager: TracePager,
+  settings: SearchSettings,
+  bar: ProgressBar,
+): AsyncGenerator<TraceOverview> {
   const onContinue = (): void => {
-    if (pager.searchedBackToMs !== null) bar.showStatus(`searched back to ${formatShortTime(pager.searchedBackToMs)}`);
+    if (pager.searchedBackToMs !== null)
+      bar.showStatus(`searched back to ${formatShortTime(pager.searchedBackToMs, settings['time-zone'])}`);
   };
-  for await (const trace of pager.fetchNext(limit, onContinue)) {
+  for await (const trace of pager.fetchNext(settings.limit, onContinue)) {
     bar.clear();
     yield trace;
   }
   bar.clear();
 }
 
-async function printJson(pager: TracePager, { limit }: SearchSettings, bar: ProgressBar): Promise<void> {
+async function printJson(pager: TracePager, settings: SearchSettings, bar: ProgressBar): Promise<void> {
   const generateLines = async function* (): AsyncGenerator<string> {
-    for await (const trace of fetchWithProgress(pager, limit, bar)) yield formatJsonLine(trace);
+    for await (const trace of fetchWithProgress(pager, settings, bar)) yield formatJsonLine(trace);
   };
   if (!(await printAll(generateLines()))) return;
   // Written to stderr, because programs parse stdout.
@@ -137,7 +173,7 @@ async function printJson(pager: TracePager, { limit }: SearchSettings, bar: Prog
     pager.gaps.some(isUndecidedGap) ||
     hasGap(pager.gaps, 'lost', 'unreplicated')
   )
-    process.stderr.write(`${describeCoverage(pager)}${pager.hasMore ? moreHint : ''}\n`);
+    process.stderr.write(`${describeCoverage(pager, settings)}${pager.hasMore ? moreHint : ''}\n`);
 }
 
 interface BrowseOptions {
@@ -148,10 +184,15 @@ interface BrowseOptions {
 
 /** Prints a page. On a terminal, then prompts for a trace to open or for the next page, until the user quits. */
 async function browseResults(pager: TracePager, { settings, parameters, bar }: BrowseOptions): Promise<void> {
-  const { url, limit, consistency } = settings;
+  const { url, consistency } = settings;
   const width = process.stdout.columns ?? defaultTableWidth;
   const isInteractive = process.stdin.isTTY && process.stdout.isTTY;
-  const options = { width, color: shouldUseColor(process.stdout), isCompact: isInteractive };
+  const options = {
+    width,
+    color: shouldUseColor(process.stdout),
+    isCompact: isInteractive,
+    timeZone: settings['time-zone'],
+  };
   const table = new SearchTable(options);
   const traces: TraceOverview[] = [];
   const histogramController = new AbortController();
@@ -161,7 +202,7 @@ async function browseResults(pager: TracePager, { settings, parameters, bar }: B
 
   const renderPage = async function* (): AsyncGenerator<string> {
     let isFirstRow = true;
-    for await (const trace of fetchWithProgress(pager, limit, bar)) {
+    for await (const trace of fetchWithProgress(pager, settings, bar)) {
       if (isFirstRow) {
         const timer = setTimeout(() => histogramController.abort(), histogramTimeoutMs);
         const line = traces.length === 0 ? await histogramLinePromise : null;
@@ -176,7 +217,7 @@ async function browseResults(pager: TracePager, { settings, parameters, bar }: B
       traces.length === 0 && !pager.gaps.some(isFailureGap)
         ? describeEmptyResult(parameters)
         : `\n${pluralize(traces.length, 'trace')}.`;
-    yield `${result} ${describeCoverage(pager)}${pager.hasMore && !isInteractive ? moreHint : ''}\n`;
+    yield `${result} ${describeCoverage(pager, settings)}${pager.hasMore && !isInteractive ? moreHint : ''}\n`;
   };
 
   const isPrinted = await printAll(renderPage()).finally(() => histogramController.abort());
@@ -208,14 +249,16 @@ async function browseResults(pager: TracePager, { settings, parameters, bar }: B
 }
 
 /** Describes how much of the time range was searched. */
-function describeCoverage(pager: TracePager): string {
+function describeCoverage(pager: TracePager, settings: SearchSettings): string {
+  if (pager.isRankingIncomplete) return 'The search timed out.';
   const { searchedBackToMs, hasMore, patternBytes, hasSkippedArchive, gaps } = pager;
   const skippedFiles = listFaults(gaps);
   const patternNote =
     patternBytes === null ? '' : ` The pattern was matched against only the first ${patternBytes} bytes of each value.`;
   if (skippedFiles.length > 0)
     return `The search skipped ${pluralize(skippedFiles.length, 'archive file')}.${patternNote}`;
-  if (searchedBackToMs !== null) return `Searched back to ${formatShortTime(searchedBackToMs)}.${patternNote}`;
+  if (searchedBackToMs !== null)
+    return `Searched back to ${formatShortTime(searchedBackToMs, settings['time-zone'])}.${patternNote}`;
   if (gaps.some(isUndecidedGap)) return `${formatGapWarning(gaps, 'time range')}${patternNote}`;
   if (hasSkippedArchive) return `Older traces are in the archive: add --archive to include them.${patternNote}`;
   if (gaps.length > 0) return `${formatGapWarning(gaps, 'time range')}${patternNote}`;

@@ -410,3 +410,27 @@ cart         0.01       -  1.05 ms  1.05 ms  1.05 ms   █
     expect(JSON.parse(stdout)).toMatchObject({ lastMs: 7_200_000, operations: [{ calls: 39_600 }, { name: 'cart' }] });
   });
 });
+
+describe('ranges and orders', () => {
+  const respondWithPage = (trailer: object): Responder =>
+    respondWithJson(200, { ...finalTrailer, ...trailer, traces: [createTrace(1)] });
+
+  it('resolves a range in the time zone, and lists the longest traces in that zone', async () => {
+    const { url, requests } = await startMockNode([respondWithPage({})]);
+    const { stdout } = await search(url, '--range', 'yesterday', '--time-zone', 'Asia/Tokyo', '--sort', 'longest');
+    const parameters = new URL(requests[0] ?? '', url).searchParams;
+    const fromMs = Date.parse(parameters.get('from') ?? '');
+    expect(new Date(fromMs).getUTCHours()).toBe(15);
+    expect(BigInt(parameters.get('to') ?? '') + 1n).toBe(BigInt(toNanos(fromMs + 86_400_000)));
+    expect(parameters.get('order')).toBe('longest');
+    expect(stdout).toContain('2026-11-25 22:52:06.123');
+  });
+
+  it('fails if the search for the longest traces has timed out', async () => {
+    const { url } = await startMockNode([respondWithPage({ truncated: true })]);
+    expect(await search(url, '--sort', 'longest', '--json')).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('incomplete') as string,
+    });
+  });
+});
