@@ -64,7 +64,7 @@ const listThinnedPeriods = memoizeByJournal((entries): readonly Period[] => {
       .filter(({ samplePpm }) => samplePpm === allPpm)
       .map((rule) => ({
         ...rule,
-        condition: rule.query === '' ? everySpan : getPrimarySpanCondition(parseQuery(rule.query).traces),
+        condition: rule.query === '' ? everySpan : getPrimarySpanCondition(parseQuery(rule.query, 'strict').traces),
       }));
     return { keep, unsampledRules, endMs: findEndMs(starts[position + 1]) };
   });

@@ -148,6 +148,10 @@ function computeSpanBounds(condition: LeafCondition): SqlBounds {
       return computeEnumBounds('StatusCode', statusNames, condition.value);
     case 'trace-id':
       return createExactBounds(`(TraceId = ${quoteString(condition.id)})`);
+    case 'span-id':
+      return createUpperBound(
+        `(${condition.field === 'span_id' ? 'SpanId' : 'ParentSpanId'} = ${quoteString(condition.id)})`,
+      );
     case 'root':
       return createExactBounds("(replace(ParentSpanId, '0', '') = '')");
     case 'duration': {

@@ -22,6 +22,7 @@ export const eventTimeTag = 0x09;
 export const eventNameTag = 0x12;
 
 // Status, and `attributes` of Span.Event, Span.Link, Resource and InstrumentationScope
+export const statusMessageTag = 0x12;
 export const statusCodeTag = 0x18;
 export const eventAttributesTag = 0x1a;
 export const linkAttributesTag = 0x22;

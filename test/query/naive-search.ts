@@ -204,6 +204,10 @@ export function matchesSpanCondition(span: NaiveSpan, condition: SpanCondition):
       return (span.status?.code ?? 0) === condition.value;
     case 'trace-id':
       return span.traceId === condition.id;
+    case 'span-id':
+      return (condition.field === 'span_id' ? span.spanId : span.parentSpanId) === condition.id;
+    case 'status-message':
+      return matchesString(span.status?.message ?? '', condition.test);
     case 'text':
       return listSpanStrings(span).some((text) => listEscapedForms(condition.text).some((form) => text.includes(form)));
     case 'root':
@@ -235,7 +239,7 @@ export function getCalledAddress({ kind = 0, attributes = [] }: NaiveSpan): stri
   const findString = (targetKey: string, isUsable = (text: string): boolean => text !== ''): string =>
     attributes.findLast(({ key, value }) => key === targetKey && isUsable(value?.stringValue ?? ''))?.value
       ?.stringValue ?? '';
-  if (kind === 5) return findString('messaging.destination.name');
+  if (kind === 5) return findString('messaging.destination.name') || findString('messaging.destination');
   if (kind !== 3 && kind !== 4) return '';
   const candidates = [
     ...['server.service.name', 'service.peer.name', 'peer.service'].map((key) => findString(key)),
@@ -243,6 +247,9 @@ export function getCalledAddress({ kind = 0, attributes = [] }: NaiveSpan): stri
     ...['messaging.destination.name', 'rpc.service', 'net.peer.name', 'http.host', 'server.address'].map((key) =>
       findString(key),
     ),
+    findString('messaging.destination'),
+    ...['url.full', 'http.url'].map((key) => URL.parse(findString(key))?.hostname ?? ''),
+    findString('network.peer.address'),
   ];
   return candidates.find((text) => text !== '') ?? '';
 }

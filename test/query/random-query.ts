@@ -82,6 +82,15 @@ const leafGenerators: Readonly<
   'span-kind': (_, { kind = 0 }) => ({ kind: 'span-kind', value: kind }),
   status: (random, { status }) => ({ kind: 'status', value: status?.code ?? random.below(3) }),
   'trace-id': (_, { traceId }) => ({ kind: 'trace-id', id: traceId }),
+  'span-id': (random, { spanId = '', parentSpanId = '' }) => ({
+    kind: 'span-id',
+    field: random.pick(['span_id', 'parent_span_id']),
+    id: random.pick([spanId, parentSpanId]).padStart(16, '1').slice(0, 16),
+  }),
+  'status-message': (random, { status }) => ({
+    kind: 'status-message',
+    test: generateStringTest(random, status?.message ?? ''),
+  }),
   text: (random, span) => {
     const texts = listSpanStrings(span).filter((text) => text !== '' && isValidUtf8(text));
     const characters = [...random.pick(texts.length === 0 ? ['text'] : texts).slice(0, 1_000)];

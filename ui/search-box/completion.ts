@@ -53,7 +53,9 @@ export const suggestionsByKind: Readonly<Record<string, Suggestion | null>> = {
   conversation: { text: 'conversation:', description: 'Conversation ID' },
   tenant: { text: 'quorate.tenant:', description: 'Tenant' },
   writer: { text: 'quorate.writer:', description: 'Client that sent the span' },
+  'status-message': { text: 'status_message:', description: 'Status message' },
   'trace-id': null,
+  'span-id': null,
   attribute: null,
 };
 const fieldSuggestions: readonly Suggestion[] = Object.values(suggestionsByKind).filter(

@@ -164,7 +164,7 @@ function parseRuleQuery(text: string): TraceCondition {
   // YAML keeps these quotes, so the rule would search for its own text.
   if (/^[\u2018\u201C].*[\u2019\u201D]$/s.test(text))
     throw new Error('replace the typographic quotes with single quotes');
-  const { traces, lastMs } = parseQuery(text);
+  const { traces, lastMs } = parseQuery(text, 'strict');
   if (lastMs !== null) throw new Error('a rule cannot use `last:`. Use `after` or `window` instead');
   return traces;
 }

@@ -10,7 +10,7 @@ import { parseDurationMs } from '../../config/flag-values.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
 import { createInvalidFileError, InvalidValue } from '../../config/settings.ts';
 import { decodeTextFile } from '../../platform/text-file.ts';
-import { formatQuery } from '../../query/language/format-query.ts';
+import { formatStrictQuery } from '../../query/language/format-query.ts';
 import { parseQuery } from '../../query/language/parse-query.ts';
 import type { LeafCondition } from '../../query/language/query.ts';
 import type { QueryRule } from '../../raft/types.ts';
@@ -123,7 +123,7 @@ function parseSamplePpm(text: string): number | InvalidValue {
 
 function normalizeQuery(text: string, redaction: NodeConfig['redaction']): string {
   if (text === '') throw new Error('it is empty: omit the key to sample all traces');
-  const query = parseQuery(text);
+  const query = parseQuery(text, 'strict');
   const { traces, lastMs } = query;
   if (traces.kind !== 'some' || lastMs !== null)
     throw new Error('it must be a condition on a single span, without `last:`, `trace>` or several `{...}` groups');
@@ -138,5 +138,5 @@ function normalizeQuery(text: string, redaction: NodeConfig['redaction']): strin
   if (/\$\{|\{\{/.test(text)) throw new Error('it contains a variable or template, which Quorate does not expand');
   const [warning] = redaction === null ? [] : listRedactionWarnings({ traces }, redaction, 'rule');
   if (warning !== undefined) throw new Error(warning);
-  return formatQuery(query);
+  return formatStrictQuery(query);
 }

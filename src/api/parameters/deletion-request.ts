@@ -26,7 +26,7 @@ export function parseDeletionCondition(
   const parseBound = (name: string, value: unknown): bigint | null =>
     value === null ? null : parseOptionalTime(name, value, nowMs);
   return resolveSearchScope(
-    { q: parseQueryParameter(where), to: parseBound('to', to), from: parseBound('from', from) },
+    { q: parseQueryParameter(where, 'strict'), to: parseBound('to', to), from: parseBound('from', from) },
     nowMs,
   );
 }

@@ -30,7 +30,7 @@ export async function findGroups(
   consistency: Consistency | null,
 ): Promise<AggregationResult<GroupsResponse>> {
   const parsedKey = parseGroupKey(query.by);
-  // This route reads only columns, so `trace` and `root.KEY` are the names of attributes.
+  // This route reads only columns, so `trace`, `span_id` and `root.KEY` are the names of attributes.
   const key = needsWholeSpans(parsedKey) ? { attribute: query.by } : parsedKey;
   const parsedQuery = query.q;
   const durationCondition = buildDurationCondition({ exclusiveMinNs: query.over, inclusiveMaxNs: query.upTo });

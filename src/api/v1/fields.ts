@@ -106,14 +106,14 @@ export const ignoredField: RouteField<undefined> = { schema: optionalString, par
 
 export const traceId = field(
   z.string(),
-  'The trace ID as 32 hexadecimal digits. A UUID or a whole `traceparent` header is also accepted.',
+  'The trace ID as 32 hexadecimal digits. A UUID, an X-Ray ID or a whole `traceparent` header is also accepted.',
   (value) => parseTraceId(String(value)),
 );
 
 export const q = field(
   optionalString,
   'A query in the search language, such as `service:checkout error >200ms`. By default, everything matches.',
-  parseQueryParameter,
+  (value) => parseQueryParameter(value),
 );
 
 export const consistencySchema = z.enum(['linearizable', 'stale']).optional();

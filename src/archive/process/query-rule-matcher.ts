@@ -22,7 +22,7 @@ export class QueryRuleMatcher {
   readonly #records: SpanMatcher | null;
 
   constructor(rule: QueryRule) {
-    const spans = rule.query === '' ? everySpan : getPrimarySpanCondition(parseQuery(rule.query).traces);
+    const spans = rule.query === '' ? everySpan : getPrimarySpanCondition(parseQuery(rule.query, 'strict').traces);
     const records = toRecordCondition(spans);
     this.rule = rule;
     this.#spans = compileSpanCondition(spans);

@@ -95,6 +95,12 @@ export const ignoreOldVersion =
 function parseCellError(cell: string, status: number, body: string): QuorateError {
   const { code, message = body.slice(0, maxErrorLength), ...details } = parseErrorFields(body);
   const errorCode = typeof code === 'string' && isErrorCode(code) ? code : toErrorCode(status);
+  // The gateway has parsed the query, so the field is valid.
+  if (typeof message === 'string' && /^Unknown field `(?:fields|span_id|parent_span_id|status_message)`/.test(message))
+    return new QuorateError(
+      'bad-request',
+      `cell ${cell} runs an older version of Quorate, which lacks span_id, parent_span_id, status_message and the key failed: upgrade it, or quote the name to read an attribute`,
+    );
   const hasMessage = typeof message === 'string' && message !== '';
   return new QuorateError(errorCode, hasMessage ? message : `${cell} returned an error without a message`, { details });
 }

@@ -1,10 +1,16 @@
 /** Turns span conditions into queries that a gateway can send to its cells. */
 import { findAgentKeyword } from '../../query/language/agent-keywords.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
+import { isColumnKey } from '../../query/language/group-key.ts';
+import { columnKeysMarker } from '../../query/language/keywords.ts';
 import { everySpan, type SpanCondition } from '../../query/language/query.ts';
 
 export const formatCondition = (spans: SpanCondition): string =>
   formatQuery({ traces: { kind: 'some', spans }, lastMs: null }) || '{}';
+
+/** Makes a cell reject the query if it would misread one of the request's keys. */
+export const markColumnKeys = (q: string, keys: readonly string[]): string =>
+  keys.some(isColumnKey) ? columnKeysMarker + q : q;
 
 /**
  * Weakens a condition to one that the query language can express. Every span that meets the original also meets the

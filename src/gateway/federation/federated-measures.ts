@@ -31,6 +31,7 @@ import { selectMeasuredRecords, tabulateSpans } from '../../query/measure/tabula
 import { getStepRange } from '../../query/scan/step-grid.ts';
 import type { RetainedTabulation } from '../../service/statistics.ts';
 import { type AggregationResult, type Consistency, withFreshness } from '../../service/views/consistency.ts';
+import { markColumnKeys } from './cell-conditions.ts';
 import {
   CellFanOut,
   type CellParameters,
@@ -104,7 +105,10 @@ function mergeCellTables(
   const table = new MeasureTable(planMeasures(query), { memory });
   const { distinctState, groupPartition, rowPartition, valuePartition } = table.plan;
   const parameters = {
-    q: formatQuery({ traces, lastMs: null }),
+    q: markColumnKeys(formatQuery({ traces, lastMs: null }), [
+      ...by,
+      ...table.plan.distincts.filter((key) => key !== null),
+    ]),
     ...formatRangeParameters(time),
     ...closedRangeParameter,
     measure: measures.map(formatMeasure),

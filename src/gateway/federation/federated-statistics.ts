@@ -31,6 +31,7 @@ import { type TimeRangeMs, type TimeRangeNs, toTimeRangeNs } from '../../query/t
 import type { Consistency, AggregationResult } from '../../service/views/consistency.ts';
 import { readServiceMap } from '../../service/service-map.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
+import { markColumnKeys } from './cell-conditions.ts';
 import {
   CellFanOut,
   closedRangeParameter,
@@ -121,7 +122,8 @@ export function createFederatedStatistics(options: MeasureOptions, searches: Fed
       const visitedRecords = selectKeyRecords([key]);
       return runCount(consistency, { query, steps, visitedRecords }, async (fanOut) => {
         const q = formatQuery({ traces: query, lastMs: null });
-        const parameters = { q, by: formatGroupKey(key), limit: limits.statisticsSeriesMax };
+        const by = formatGroupKey(key);
+        const parameters = { q: markColumnKeys(q, [by]), by, limit: limits.statisticsSeriesMax };
         const results = await fetchForSteps<SpanGroupsResult>(fanOut, '/api/v1/groups', steps, parameters);
         return groupAggregation.merge(results, request);
       });

@@ -24,6 +24,7 @@ import { computeRedactionHash, type RedactionRules, hashDigits } from './redacti
 import { keyValue, type MessageSchema, resourceSpans, scopeSpans, span as spanSchema } from '../schema.ts';
 import { attributesTag, eventAttributesTag, eventsTag, nameTag, statusTag } from '../span-tags.ts';
 import { SpanFields } from '../span-fields.ts';
+import { statusMessageTag } from '../span-tags.ts';
 import type { SpanTable } from '../span-table.ts';
 import { isPlainKeyValue } from '../structure-validator.ts';
 import type { Scope, WalkedExport } from '../walk.ts';
@@ -85,7 +86,6 @@ export const tagsByField: Readonly<Record<string, readonly string[]>> = {
   'InstrumentationScope.version': ['otel.scope.version', 'otel.library.version'],
 };
 const bodyKeyBytes = Buffer.from(bodyKey);
-const statusMessageTag = makeTag(2, wireTypes.bytes);
 const bodyPrefix = Buffer.from(`${bodyKey}.`);
 /** Field numbers of KeyValue, ArrayValue and AnyValue. */
 const keyField = 1;

@@ -1,9 +1,9 @@
 /** Reads the values of a group-by key from spans and from rollup labels. */
-import { statusCode as statusCodes, traceIdBytes } from '../../otlp/constants.ts';
+import { statusCode as statusCodes, spanIdBytes, traceIdBytes } from '../../otlp/constants.ts';
 import { recordWriterKey } from '../../otlp/logs/record-event.ts';
 import { toRecordSpelling } from '../../otlp/logs/repeated-exceptions.ts';
 import { listMapNames } from '../../otlp/map-entries.ts';
-import { addressKeys, readPeerAddress } from '../../otlp/peer-address.ts';
+import { readPeerAddress } from '../../otlp/peer-address.ts';
 import { readTenant, readWriter } from '../../otlp/provenance.ts';
 import {
   getResourceAttributes,
@@ -13,9 +13,10 @@ import {
   SpanFields,
   statusTag,
 } from '../../otlp/span-fields.ts';
+import { readSpanStatusMessage } from '../../otlp/status-message.ts';
 import type { RollupLabels } from '../../store/blocks/rollups.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
-import { mergeProjections, type SpanProjection } from '../../store/segments/class-column.ts';
+import { addressProjection, mergeProjections, type SpanProjection } from '../../store/segments/class-column.ts';
 import { decodeServiceName, decodeSpanName, decodeUtf8 } from '../filter/string-predicates.ts';
 import { replacementCharacter } from '../filter/summary-predicates.ts';
 import { getJoinedRecords } from '../joined-records.ts';
@@ -27,6 +28,7 @@ import {
   type KeyFallback,
   listKeyAttributes,
   maxGroupValueCharacters,
+  readsSpanId,
 } from '../language/group-key.ts';
 import { spanKinds, statuses } from '../language/keywords.ts';
 import { AttributeReader, type OwnerValues } from './attribute-reader.ts';
@@ -57,10 +59,10 @@ export function createGroupValueReader(key: GroupKey, readRoot?: RootValueReader
   return new KeyReader(listKeyAttributes(key), createFallbackReader(getLastFallback(key), readRoot));
 }
 
-/** Whether a partial span lacks what the key reads, because a span without its attributes has the value of its trace. */
+/** Whether a partial span lacks what the key reads, because a span without its attributes has an ID or a root's value. */
 export function needsWholeSpans(key: GroupKey): boolean {
   const last = getLastFallback(key);
-  return 'root' in last || ('property' in last && last.property === 'trace');
+  return 'root' in last || ('property' in last && last.property === 'trace') || readsSpanId(key);
 }
 
 /** Returns the attributes of a resource or scope on which the key's values can depend. */
@@ -111,10 +113,7 @@ const fieldReaders: Readonly<Record<GroupField, readonly [SpanProjection, FieldR
         .slice(0, maxGroupValueCharacters)
         .replace(/[\ud800-\udbff]$/, ''),
   ],
-  to: [
-    { fieldTags: [kindTag], attributeKeys: addressKeys },
-    (_, bytes, fields) => omitIfLong(decodeUtf8(readPeerAddress(bytes, fields))),
-  ],
+  to: [addressProjection, (_, bytes, fields) => omitIfLong(decodeUtf8(readPeerAddress(bytes, fields)))],
   kind: [{ fieldTags: [kindTag] }, (_, __, { kind }) => spanKinds[kind]],
   status: [{ fieldTags: [statusTag] }, (_, __, { statusCode }) => statuses[statusCode]],
 };
@@ -135,6 +134,18 @@ const otherReaders = {
   error: [{ fieldTags: [statusTag] }, (_, __, { statusCode }) => String(statusCode === statusCodes.error)],
   root: [{ readsRoot: true }, (_, bytes, fields) => String(fields.isRoot(bytes))],
   trace: [{}, (_, bytes, { traceIdOffset }) => bytes.toString('hex', traceIdOffset, traceIdOffset + traceIdBytes)],
+  span_id: [{}, (_, bytes, { spanIdOffset }) => bytes.toString('hex', spanIdOffset, spanIdOffset + spanIdBytes)],
+  parent_span_id: [
+    {},
+    (_, bytes, fields) => {
+      const { parentSpanIdOffset: offset, parentSpanIdLength: length } = fields;
+      return fields.isRoot(bytes) ? '' : bytes.toString('hex', offset, offset + length);
+    },
+  ],
+  status_message: [
+    { fieldTags: [statusTag] },
+    (_, bytes, fields) => omitIfLong(decodeUtf8(readSpanStatusMessage(bytes, fields))),
+  ],
 } as const satisfies Readonly<Record<string, readonly [SpanProjection, FieldReader]>>;
 
 function createFallbackReader(key: KeyFallback, readRoot: RootValueReader | undefined): GroupValueReader | null {

@@ -3,11 +3,13 @@ import { nsPerMs, nsPerMsNumber } from '../../common/units.ts';
 import { spanIdBytes, statusCode, traceIdBytes } from '../../otlp/constants.ts';
 import { hasArrayOfMaps, listMapNames } from '../../otlp/map-entries.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
+import { readSpanStatusMessage } from '../../otlp/status-message.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { AttributeReader, type NestedOwner, type OwnerValues, type Scalar } from '../aggregate/attribute-reader.ts';
 import { createGroupValueReader, type GroupValueReader } from '../aggregate/group-values.ts';
+import { decodeUtf8 } from '../filter/string-predicates.ts';
 import type { RootValues } from '../join/root-values.ts';
-import { getRootKey, type GroupKey, listKeyAttributes, parseGroupKey } from '../language/group-key.ts';
+import { getLastFallback, getRootKey, type GroupKey, listKeyAttributes, parseGroupKey } from '../language/group-key.ts';
 import { MapArrayFinder } from '../measure/map-arrays.ts';
 import type { TableColumn } from './table-encoder.ts';
 
@@ -78,6 +80,8 @@ function createKeyReader(key: GroupKey, roots?: RootValues): ColumnReader {
   const arrays = mapNames.length === 0 ? null : new MapArrayFinder(mapNames, hasArrayOfMaps);
   const fallback = createGroupValueReader(key, roots?.read);
   const readsRoot = getRootKey(key) !== null;
+  const last = getLastFallback(key);
+  const readsMessage = 'property' in last && last.property === 'status_message';
   return (scope, bytes, fields) => {
     for (const attribute of attributes) {
       const own = attribute.readOwn(bytes, fields);
@@ -89,6 +93,7 @@ function createKeyReader(key: GroupKey, roots?: RootValues): ColumnReader {
       const arrayOwners = owners.map((owner) => ({ ...owner, values: asArray(owner.values) }));
       return { shared: asArray(shared ?? []), origin, owners: arrayOwners };
     }
+    if (readsMessage) return { shared: [decodeUtf8(readSpanStatusMessage(bytes, fields))], origin: 'label' };
     const values = fallback.read(scope, bytes, fields);
     return { shared: values?.length === 0 && !readsRoot ? unreadableValues : (values ?? []), origin: 'label' };
   };

@@ -20,8 +20,9 @@ import {
   type SpanFields,
   statusTag,
 } from '../../otlp/span-fields.ts';
+import { readSpanStatusMessage } from '../../otlp/status-message.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
-import type { SpanProjection } from '../../store/segments/class-column.ts';
+import { addressProjection, type SpanProjection } from '../../store/segments/class-column.ts';
 import { formatAttributeTest, formatQueryDuration, formatStringTest } from '../language/format-value.ts';
 import { spanKinds, statuses } from '../language/keywords.ts';
 import { compilePattern } from '../language/pattern.ts';
@@ -158,7 +159,7 @@ export const conditionKinds: {
         return predicate(address, 0, address.length);
       });
     },
-    projection: { fieldTags: [kindTag], attributeKeys: addressKeys },
+    projection: addressProjection,
     cost: 2,
   }),
   'span-kind': ({ value }) => ({
@@ -187,6 +188,33 @@ export const conditionKinds: {
     },
     projection: null,
     cost: 0,
+  }),
+  'span-id': ({ field, id }) => ({
+    format: () => `${field}:${id}`,
+    compileForSummary: () => toSummaryPredicate(() => maybe),
+    compileForSpan: () => {
+      const idBytes = Buffer.from(id, 'hex');
+      return toScopePredicate((bytes, { spanIdOffset, parentSpanIdOffset, parentSpanIdLength }) =>
+        field === 'span_id'
+          ? hasBytesAt(idBytes, bytes, spanIdOffset)
+          : parentSpanIdLength === idBytes.length && hasBytesAt(idBytes, bytes, parentSpanIdOffset),
+      );
+    },
+    projection: null,
+    cost: 0,
+  }),
+  'status-message': ({ test }) => ({
+    format: () => `status_message:${formatStringTest(test)}`,
+    compileForSummary: () => toSummaryPredicate(() => maybe),
+    compileForSpan: () => {
+      const predicate = compileStringTest(test);
+      return toScopePredicate((bytes, fields) => {
+        const message = readSpanStatusMessage(bytes, fields);
+        return predicate(message, 0, message.length);
+      });
+    },
+    projection: { fieldTags: [statusTag] },
+    cost: 2,
   }),
   text: ({ text, speaker }) => {
     const fullTextMatcher = new FullTextMatcher(text);

@@ -5,7 +5,8 @@
  */
 import { limits } from '../../common/limits.ts';
 import { translateFromTraceql } from './from-traceql.ts';
-import { fieldKeywords, resolveKeyAlias, quoteQueryString } from './keywords.ts';
+import { durationKeyPattern, fieldKeywords, resolveKeyAlias, quoteQueryString } from './keywords.ts';
+import { anchorPattern, escapePattern, formatPattern, formatWildcardPattern } from './wildcards.ts';
 
 /** Maps full-width characters, HTML entities and zero-width characters, as found in pasted queries, to plain ASCII. */
 const lookalikeSymbols: ReadonlyMap<string, string> = new Map([
@@ -51,7 +52,7 @@ function translateJaegerTags(text: string): string | undefined {
   try {
     const tags = Object.entries(JSON.parse(text) as object);
     if (tags.length === 0 || tags.some(([, value]) => typeof value === 'object')) return undefined;
-    return tags.map(([key, value]) => formatCondition(key, '=', String(value))).join(' ');
+    return tags.map(([key, value]) => formatLiteralCondition(key, '=', String(value))).join(' ');
   } catch {
     return undefined;
   }
@@ -209,8 +210,7 @@ class ForeignQueryParser {
       this.#expect('and');
       return `(${formatCondition(key, '>=', lowerBound)} ${formatCondition(key, '<=', this.#parseValue())})`;
     }
-    if (this.#acceptForeign('is') || this.#acceptForeign('equals'))
-      return formatCondition(key, '=', this.#parseValue());
+    if (this.#acceptForeign('is') || this.#acceptForeign('equals')) return this.#parseComparison(key, '=');
     const { kind, text } = this.#token;
     if (kind !== 'symbol') throw new UnrecognizedSyntaxError();
     this.#position += 1;
@@ -236,34 +236,45 @@ class ForeignQueryParser {
     }
     const operator = { ':': '=', '==': '=', '<>': '!=' }[text] ?? text;
     if (!['=', '!=', '<', '<=', '>', '>='].includes(operator)) throw new UnrecognizedSyntaxError();
-    return formatCondition(key, operator, this.#parseValue());
+    return this.#parseComparison(key, operator);
   }
 
   /** Parses `(a, b)` or `(a OR b)`. */
   #parseList(key: string): string {
     this.#expect('(');
     const conditions: string[] = [];
-    do conditions.push(formatCondition(key, '=', this.#parseValue()));
+    do conditions.push(this.#parseComparison(key, '='));
     while (this.#accept(',') || this.#accept('or'));
     this.#expect(')');
     return `(${conditions.join(' or ')})`;
   }
 
+  /** Only an unquoted value has wildcards. */
+  #parseComparison(key: string, operator: string): string {
+    const isQuoted = this.#token.kind === 'text';
+    const value = this.#parseValue();
+    if (isQuoted) return formatLiteralCondition(key, operator, value);
+    const hasInnerWildcard = /\*./s.test(value);
+    return hasInnerWildcard
+      ? `${translateKey(key)}${operator}${formatWildcardPattern(value)}`
+      : formatCondition(key, operator, value);
+  }
+
+  /** Call it after consuming LIKE or ILIKE. */
   #parseLike(key: string, operator = '='): string {
-    const [, leadingWildcard = '', text = '', trailingWildcard = ''] =
-      /^(%?)(.*?)(%?)$/s.exec(this.#parseValue()) ?? [];
-    const pattern = escapePattern(text).replaceAll('%', '.*').replaceAll('_', '.');
-    return formatPatternCondition(
-      key,
-      `${leadingWildcard === '' ? '^' : ''}${pattern}${trailingWildcard === '' ? '$' : ''}`,
-      operator,
-    );
+    const flags = this.#tokens[this.#position - 1]?.text.toLowerCase() === 'ilike' ? '(?i)' : '';
+    const source = escapePattern(this.#parseValue()).replaceAll('_', '.').replaceAll(/%+/g, '.*');
+    return formatPatternCondition(key, flags + anchorPattern(source), operator);
   }
 }
 
-const escapePattern = (text: string): string => text.replaceAll(/[\\^$.+*?()[\]{}|/]/g, String.raw`\$&`);
 const formatPatternCondition = (key: string, pattern: string, operator = '='): string =>
-  `${translateKey(key)}${operator}/${pattern}/`;
+  `${translateKey(key)}${operator}${formatPattern(pattern)}`;
+
+const formatLiteralCondition = (key: string, operator: string, value: string): string =>
+  value.includes('*')
+    ? `${translateKey(key)}${operator}${quoteQueryString(value)}`
+    : formatCondition(key, operator, value);
 
 /** Returns the native name of a key, quoted if necessary. */
 function translateKey(key: string): string {
@@ -271,8 +282,6 @@ function translateKey(key: string): string {
   return /^[\w.-]+$/.test(name) ? name : quoteQueryString(name);
 }
 
-const durationKeyPattern =
-  /^(?:span\.?|trace\.?)?(?:duration|latency|elapsed|took)(?:[._]?(nano|ns|micro|us|milli|ms|seconds|s))?$/i;
 const normalizeUnit = (word: string | undefined): string =>
   ({ nano: 'ns', micro: 'us', milli: 'ms', seconds: 's' })[word?.toLowerCase() ?? ''] ?? word?.toLowerCase() ?? '';
 

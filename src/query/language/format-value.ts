@@ -1,6 +1,13 @@
 /** Formats attributes, values and durations in query syntax, quoting only where necessary. */
 import type { StringTest, ValueTest } from './query.ts';
-import { fieldKeywords, mayBeNonString, resolveKeyAlias, quoteQueryString, durationUnits } from './keywords.ts';
+import {
+  fieldKeywords,
+  mayBeNonString,
+  resolveColumnAlias,
+  resolveKeyAlias,
+  quoteQueryString,
+  durationUnits,
+} from './keywords.ts';
 import { nsPerMs } from '../../common/units.ts';
 
 export function formatAttributeTest(key: string | null, operator: '=' | '!=', test: ValueTest): string {
@@ -8,7 +15,8 @@ export function formatAttributeTest(key: string | null, operator: '=' | '!=', te
     key !== null &&
     /^[\p{L}\p{N}_.][\p{L}\p{N}_./-]*$/u.test(key) &&
     !(fieldKeywords as readonly string[]).includes(key) &&
-    resolveKeyAlias(key) === null;
+    resolveKeyAlias(key) === null &&
+    resolveColumnAlias(key) === null;
   const name = key === null ? '*' : isPlainKey ? key : quoteQueryString(key);
   return test.kind === 'compare'
     ? `${name}${test.operator}${test.value}`

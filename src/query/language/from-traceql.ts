@@ -22,6 +22,7 @@ import {
 } from '../traceql/ast.ts';
 import { TraceqlError } from '../traceql/lexer.ts';
 import { hasAttribute } from './record-condition.ts';
+import { anchorPattern } from './wildcards.ts';
 
 /** Returns undefined if the string is not TraceQL, and null if it is but has no native equivalent. */
 export function translateFromTraceql(text: string): string | null | undefined {
@@ -134,6 +135,10 @@ function translateComparison({ field, operator, value }: FieldComparison): SpanC
     if (field.name === 'kind')
       return negateIf(isNegated, { kind: 'span-kind', value: spanKinds.indexOf(text as 'server') });
     if (field.name === 'status') return negateIf(isNegated, { kind: 'status', value: statuses.indexOf(text as 'ok') });
+    if (/^span:(?:id|parentID)$/.test(field.name) && /^[\da-f]{16}$/.test(text)) {
+      const column = field.name === 'span:id' ? 'span_id' : 'parent_span_id';
+      return negateIf(isNegated, { kind: 'span-id', field: column, id: text });
+    }
     if (field.name === 'trace:id') return negateIf(isNegated, { kind: 'trace-id', id: text });
   }
   if (isEquality)
@@ -165,18 +170,12 @@ function translateFieldTest(field: TraceqlField, test: ValueTest, isNegated: boo
     ? 'service'
     : field.kind === 'intrinsic' && field.name === 'name'
       ? 'operation'
-      : null;
+      : field.kind === 'intrinsic' && field.name === 'statusMessage'
+        ? 'status-message'
+        : null;
   if (fieldKeyword !== null && test.kind !== 'exists' && test.kind !== 'compare')
     return negateIf(isNegated, { kind: fieldKeyword, test: test as StringTest });
   if (field.kind !== 'attribute') return null;
   const condition = matchAttribute(field.name, test);
   return isNegated ? matchOtherValue(field.name, condition) : condition;
-}
-
-/** TraceQL patterns match whole strings, whereas native patterns are unanchored. */
-function anchorPattern(source: string): string {
-  if (source.includes('|')) return `^(?:${source})$`;
-  const endsWithWildcard = /(?<!\\)\.\*$/.test(source);
-  const startsWithWildcard = source.startsWith('.*');
-  return `${startsWithWildcard ? '' : '^'}${source.slice(startsWithWildcard ? 2 : 0, endsWithWildcard && source.length > 2 ? -2 : undefined)}${endsWithWildcard ? '' : '$'}`;
 }

@@ -12,6 +12,7 @@ import {
   isForeignToSpan,
   labelKeywords,
   quoteQueryString,
+  resolveColumnAlias,
   resolveKeyAlias,
   spanKinds,
   statuses,
@@ -42,7 +43,7 @@ export type GroupKey =
 export type KeyFallback =
   | GroupKey
   | { readonly keyword: AgentKeyword }
-  | { readonly property: (typeof properties)[number] }
+  | { readonly property: (typeof properties)[number] | 'span_id' | 'parent_span_id' | 'status_message' }
   /** The value of another key on the trace's root span. */
   | { readonly root: GroupKey };
 
@@ -57,9 +58,27 @@ const fieldAliases: ReadonlyMap<string, GroupField> = new Map([
 
 /** Parses a key like the left side of a condition. An attribute that has the name of a field must be quoted. */
 export function parseGroupKey(text: string): GroupKey {
-  const key = parseSpanKey(text);
   const isRootKey = text.startsWith(rootPrefix) && text.length > rootPrefix.length;
-  return isRootKey ? { attribute: text, fallback: { root: parseSpanKey(text.slice(rootPrefix.length)) } } : key;
+  if (!isRootKey) return parseColumnKey(text) ?? parseSpanKey(text);
+  const name = text.slice(rootPrefix.length);
+  const columnKey = parseColumnKey(name);
+  // The values of roots are read from columns, which have no span IDs.
+  const root = columnKey === null || readsSpanId(columnKey) ? parseSpanKey(name) : columnKey;
+  return { attribute: text, fallback: { root } };
+}
+
+function parseColumnKey(text: string): GroupKey | null {
+  const column = resolveColumnAlias(text);
+  if (column === null || column === 'duration_ms') return null;
+  return { attribute: text, fallback: { property: column === 'failed' ? 'error' : column } };
+}
+
+/** Whether release 1.1.0 reads the key only as an attribute, whereas it now falls back to a column of exports. */
+export const isColumnKey = (text: string): boolean => parseColumnKey(text.replace(/^root\./, '')) !== null;
+
+export function readsSpanId(key: GroupKey): boolean {
+  const last = getLastFallback(key);
+  return 'property' in last && (last.property === 'span_id' || last.property === 'parent_span_id');
 }
 
 /** Bounds the recursion for a name such as `span.span.span.x`. */
@@ -126,6 +145,11 @@ export function buildGroupCondition(key: KeyFallback, text: string): SpanConditi
   if ('keyword' in key) return buildAgentCondition(key.keyword, test);
   if ('root' in key) return { kind: 'or', operands: [] };
   if ('property' in key) {
+    if (key.property === 'status_message') return { kind: 'status-message', test: { kind: 'equals', text } };
+    if (key.property === 'span_id' || key.property === 'parent_span_id') {
+      if (/^[\da-f]{16}$/.test(text)) return { kind: 'span-id', field: key.property, id: text };
+      return key.property === 'parent_span_id' && text === '' ? { kind: 'root' } : { kind: 'or', operands: [] };
+    }
     if (key.property === 'trace')
       return /^[\da-f]{32}$/.test(text) ? { kind: 'trace-id', id: text } : { kind: 'or', operands: [] };
     return negateIf(text !== 'true', key.property === 'root' ? { kind: 'root' } : fieldConditions.status('error'));

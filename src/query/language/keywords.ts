@@ -18,11 +18,14 @@ export const fieldKeywords = [
 export const labelKeywords: ReadonlyMap<string, LabelKind> = new Map([
   ['version', 'version'],
   ['to', 'to'],
+  ['status_message', 'status-message'],
   // Many applications have attributes named `tenant` and `writer`.
   ['quorate.tenant', 'tenant'],
   ['quorate.writer', 'writer'],
 ]);
-export type LabelKind = 'version' | 'to' | 'tenant' | 'writer';
+export type LabelKind = 'version' | 'to' | 'status-message' | 'tenant' | 'writer';
+
+const normalizeName = (key: string): string => key.toLowerCase().replaceAll(/[._-]/g, '');
 
 /** Other tools' names for the fields, in lowercase and without dots, underscores or hyphens. */
 const foreignFieldNames: ReadonlyMap<string, (typeof fieldKeywords)[number]> = new Map([
@@ -41,9 +44,37 @@ const foreignFieldNames: ReadonlyMap<string, (typeof fieldKeywords)[number]> = n
 export function resolveKeyAlias(key: string): string | null {
   const [, unprefixed] =
     /^(?:(?:resource|span|event|link|instrumentation|attributes|tags)\.(?:attributes\.)?|[.@])(.+)$/s.exec(key) ?? [];
-  const field = foreignFieldNames.get(key.toLowerCase().replaceAll(/[._-]/g, ''));
+  const field = foreignFieldNames.get(normalizeName(key));
   return key === 'service.name' ? null : (field ?? unprefixed ?? null);
 }
+
+/** The columns of exports that a search can test. Up to release 1.1.0, these names were only attributes. */
+export type ColumnName = 'span_id' | 'parent_span_id' | 'status_message' | 'failed' | 'duration_ms';
+
+const columnAliases: ReadonlyMap<string, ColumnName> = new Map([
+  ['spanid', 'span_id'],
+  ['parentspanid', 'parent_span_id'],
+  ['statusmessage', 'status_message'],
+  ['otelstatusdescription', 'status_message'],
+  ['failed', 'failed'],
+  ['durationms', 'duration_ms'],
+]);
+
+/** Returns the column that a key such as `spanId` names, or null. */
+export const resolveColumnAlias = (key: string): ColumnName | null =>
+  resolveKeyAlias(key) === null ? (columnAliases.get(normalizeName(key)) ?? null) : null;
+
+/**
+ * In a `search`, the name of a column falls back to that column on the spans that lack such an attribute. In the `strict`
+ * dialect of rules and deletions, it is only an attribute, so that an upgrade does not change what they select.
+ */
+export type QueryDialect = 'search' | 'strict';
+
+/**
+ * A gateway starts a query with this if the request has a key that release 1.1.0 would silently read as an attribute.
+ * That release rejects the query, and later ones skip the marker.
+ */
+export const columnKeysMarker = 'fields:2 ';
 
 /** Whether a key such as `event.name` describes something other than the span, and so is no alias of its fields. */
 export const isForeignToSpan = (key: string): boolean =>
@@ -67,6 +98,10 @@ export const durationUnits: ReadonlyMap<string, bigint> = new Map([
   ['\u03bcs', 1_000n],
   ['ns', 1n],
 ]);
+
+/** Matches other tools' names for a duration, and captures the unit. */
+export const durationKeyPattern =
+  /^(?:span\.?|trace\.?)?(?:duration|latency|elapsed|took)(?:[._]?(nano|ns|micro|us|milli|ms|seconds|s))?$/i;
 
 /** Maps prefixes of spelled-out unit names to their units. */
 export const unitNamePrefixes = Object.entries({

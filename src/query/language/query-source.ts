@@ -5,6 +5,7 @@
 import { limits } from '../../common/limits.ts';
 import { compilePattern, PatternError, computePatternCost } from './pattern.ts';
 import { escapes, quoteQueryString } from './keywords.ts';
+import { formatWildcardPattern } from './wildcards.ts';
 
 /** A half-open range of the source, in UTF-16 code units. */
 export interface SourceRange {
@@ -120,11 +121,10 @@ export class QuerySource {
       );
     if (starIndex === -1) return { ...bareValue, kind: 'text', text };
     if (starIndex === text.length - 1) return { ...bareValue, kind: 'prefix', text: text.slice(0, -1) };
-    const pattern = text.split('*').map((part) => part.replaceAll(/[\\^$.+?()[\]{}|/]/g, String.raw`\$&`));
     throw new ParseError(
       bareValue,
       'The `*` wildcard is allowed only at the end of a value. Use a regular expression, or quote the value.',
-      [this.replaceRange(bareValue, `/^${pattern.join('.*')}$/`)],
+      [this.replaceRange(bareValue, formatWildcardPattern(text))],
     );
   }
 

@@ -110,6 +110,10 @@ export type LeafCondition =
   | { readonly kind: 'status'; readonly value: number }
   /** The span belongs to the trace `id`, given as 32 lowercase hex digits. */
   | { readonly kind: 'trace-id'; readonly id: string }
+  /** The span, or its parent, has the ID `id`, given as 16 lowercase hex digits. */
+  | { readonly kind: 'span-id'; readonly field: 'span_id' | 'parent_span_id'; readonly id: string }
+  /** Tests the message of the span's status, which is '' if absent. */
+  | { readonly kind: 'status-message'; readonly test: StringTest }
   /** Full-text search: `text` occurs anywhere in the span, its resource or its scope (full-text-matcher.ts). */
   | {
       readonly kind: 'text';

@@ -5,7 +5,7 @@
 import { findTypoCorrection, findNearestName } from '../../common/nearest-name.ts';
 import { nsPerMs, dayMs } from '../../common/units.ts';
 import { type Speaker, speakers } from '../../otlp/agents/message-search.ts';
-import { extractTraceId } from '../../otlp/trace-id.ts';
+import { extractTraceId, isXrayTraceId } from '../../otlp/trace-id.ts';
 import { buildAgentCondition, agentKeywords } from './agent-keywords.ts';
 import {
   type ComparisonOperator,
@@ -26,12 +26,15 @@ import {
 import { parseCanonicalInteger } from '../filter/value-predicates.ts';
 import {
   fieldKeywords,
+  durationKeyPattern,
   foreignOperators,
   foreignKeywords,
   isForeignToSpan,
   type LabelKind,
   labelKeywords,
   mayBeNonString,
+  type QueryDialect,
+  resolveColumnAlias,
   resolveKeyAlias,
   quoteQueryString,
   spanKinds,
@@ -40,6 +43,7 @@ import {
   unitNamePrefixes,
 } from './keywords.ts';
 import { hasAttribute } from './record-condition.ts';
+import { anchorPattern, formatPattern } from './wildcards.ts';
 
 export type QueryTerm = SourceRange &
   (
@@ -86,9 +90,11 @@ const optionKeywords: ReadonlySet<string> = new Set([
 
 export class TermParser {
   readonly #source: QuerySource;
+  readonly #dialect: QueryDialect;
 
-  constructor(source: QuerySource) {
+  constructor(source: QuerySource, dialect: QueryDialect) {
     this.#source = source;
+    this.#dialect = dialect;
   }
 
   /**
@@ -106,7 +112,8 @@ export class TermParser {
     return this.#parseTerm({ start, end: value.end, key, operator: operator.text, value });
   }
 
-  #parseTerm(rawTerm: RawTerm): QueryTerm {
+  /** `isAlias` is set if the key has lost a prefix such as `resource.`, after which it cannot name a column. */
+  #parseTerm(rawTerm: RawTerm, { isAlias = false } = {}): QueryTerm {
     const { start, end, key, value } = rawTerm;
     const range = { start, end };
     const toSpanTerm = (condition: SpanCondition): QueryTerm => ({ ...range, kind: 'spans', condition, value });
@@ -118,6 +125,7 @@ export class TermParser {
     if (rawTerm.operator === ':') {
       const label = labelKeywords.get(key.text);
       if (label !== undefined) return toSpanTerm(buildLabelCondition(label, value));
+      if (key.text === 'span_id' || key.text === 'parent_span_id') return toSpanTerm(parseSpanId(key.text, value));
       if (key.text === 'text') return toSpanTerm({ kind: 'text', text: this.#parseSearchText(rawTerm) });
       if (/^said(\.|$)/.test(key.text))
         return toSpanTerm({ kind: 'text', text: this.#parseSearchText(rawTerm), speaker: this.#parseSpeaker(key) });
@@ -132,6 +140,11 @@ export class TermParser {
             ? extractTraceId(value.text)
             : null;
         if (id !== null && value.kind === 'text') return toSpanTerm({ kind: 'trace-id', id });
+        if (isMeantAsTraceId(rawTerm))
+          throw new ParseError(
+            value,
+            `${quoteForMessage(value.text)} is not a valid trace ID. Use 16 to 32 hex digits, a UUID, a traceparent value or an X-Ray ID.`,
+          );
         return { ...range, kind: 'traces', condition: { kind: 'duration', ...this.#parseDurationComparison(rawTerm) } };
       }
       case 'last':
@@ -146,7 +159,7 @@ export class TermParser {
       case 'status':
         return toFieldTerm({ kind: 'status', value: this.#parseEnum(rawTerm, statuses) });
       case undefined:
-        return toSpanTerm(this.#parseAttributeOrAlias(rawTerm));
+        return toSpanTerm(this.#parseAttributeOrAlias(rawTerm, isAlias));
       default:
         throw this.#createUnexpectedValueError(field, rawTerm);
     }
@@ -202,10 +215,12 @@ export class TermParser {
    * Parses an attribute condition. If the key is another tool's name for a field, the condition tests that field on
    * spans that have no attribute with this key.
    */
-  #parseAttributeOrAlias(rawTerm: RawTerm): SpanCondition {
-    const { key } = rawTerm;
-    const fieldCondition = this.#parseAlias(rawTerm);
-    if (fieldCondition?.kind === 'trace-id') return fieldCondition;
+  #parseAttributeOrAlias(rawTerm: RawTerm, isAlias: boolean): SpanCondition {
+    const { key, value } = rawTerm;
+    const allowsColumn = this.#dialect === 'search' && !isAlias;
+    const fieldCondition = this.#parseAlias(rawTerm) ?? (allowsColumn ? this.#parseColumnAlias(rawTerm) : null);
+    // Applications record X-Ray IDs in attributes with these names.
+    if (fieldCondition?.kind === 'trace-id' && !isXrayTraceId(value.text)) return fieldCondition;
     const attributeCondition = this.#parseAttribute(rawTerm);
     if (fieldCondition === null) return attributeCondition;
     const lacksAttribute: SpanCondition = { kind: 'not', operands: hasAttribute(key.text) };
@@ -216,18 +231,35 @@ export class TermParser {
     const text = resolveKeyAlias(rawTerm.key.text);
     if (text === null) return null;
     if (fieldKeywords.some((field) => field === text) && !canReferToField(rawTerm)) return null;
-    if (text === 'error') {
-      if (!/^!?=(true|false|yes|no|0|1)$/i.test(`${rawTerm.operator}${rawTerm.value.text}`)) return null;
-      const isNegated = /^(false|no|0)$/i.test(rawTerm.value.text) !== (rawTerm.operator === '!=');
-      return negateIf(isNegated, { kind: 'status', value: 2 });
-    }
+    if (text === 'error') return parseErrorFlag(rawTerm);
+    // Release 1.1.0 did not recognize X-Ray IDs.
+    if (text === 'trace' && this.#dialect === 'strict' && isXrayTraceId(rawTerm.value.text)) return null;
     try {
-      const term = this.#parseTerm({ ...rawTerm, key: { ...rawTerm.key, text } });
+      const term = this.#parseTerm({ ...rawTerm, key: { ...rawTerm.key, text } }, { isAlias: true });
       return term.kind === 'spans' ? term.condition : null;
     } catch (error) {
       if (error instanceof ParseError) return null;
       throw error;
     }
+  }
+
+  /** Returns null unless the key names a column of exports, and the term is a valid test of that column. */
+  #parseColumnAlias(rawTerm: RawTerm): SpanCondition | null {
+    const { key, operator, value } = rawTerm;
+    const column = resolveColumnAlias(key.text);
+    if (column === null) return null;
+    if (column === 'failed') return parseErrorFlag(rawTerm);
+    const isNegated = operator === '!=';
+    if (column === 'duration_ms') {
+      if (value.kind !== 'text' || !/^\d+(?:\.\d+)?$/.test(value.text) || operator === ':') return null;
+      const term = { ...rawTerm, operator: isNegated ? '=' : operator, value: { ...value, text: `${value.text}ms` } };
+      return negateIf(isNegated, { kind: 'duration', ...this.#parseDurationComparison(term) });
+    }
+    if (operator !== '=' && !isNegated) return null;
+    if (column === 'status_message') return negateIf(isNegated, buildLabelCondition('status-message', value));
+    if (column === 'parent_span_id' && value.text === '')
+      return negateIf(isNegated !== (value.kind !== 'text'), { kind: 'root' });
+    return isSpanId(value) ? negateIf(isNegated, parseSpanId(column, value)) : null;
   }
 
   /** Parses a term that has no operator. */
@@ -245,7 +277,8 @@ export class TermParser {
       throw new ParseError(range, `${quoteForMessage(word.text)} is not supported. ${foreignHint.message}`, [
         this.#source.replaceRange({ start: word.start, end: whitespace.end }, foreignHint.fix),
       ]);
-    const traceId = /^([\da-f]{2}-)?[\da-f]{32}(-|$)/i.test(word.text) ? extractTraceId(word.text) : null;
+    const traceId =
+      /^([\da-f]{2}-)?[\da-f]{32}(-|$)/i.test(word.text) || isXrayTraceId(word.text) ? extractTraceId(word.text) : null;
     if (traceId !== null)
       throw new ParseError(
         range,
@@ -290,7 +323,9 @@ export class TermParser {
   #createForeignOperatorError(operator: WordToken, nativeOperator: string, quotedKeyFix: string | null): ParseError {
     const patternStart = this.#source.match(/\s*/y, operator.end).end;
     const pattern = operator.text.includes('~') ? this.#source.readQuoted(patternStart) : null;
-    const patternText = `${nativeOperator}/${pattern?.text.replaceAll('/', String.raw`\/`)}/`;
+    // In PromQL and TraceQL, `=~` and `!~` match whole values.
+    const source = pattern?.text ?? '';
+    const patternText = nativeOperator + formatPattern(/^[=!]~$/.test(operator.text) ? anchorPattern(source) : source);
     return new ParseError(
       operator,
       `\`${operator.text}\` is not supported. Use \`${nativeOperator}\`${pattern === null ? '' : ' with a regular expression written as `/.../`'}.`,
@@ -343,6 +378,8 @@ export class TermParser {
     if (lookback !== undefined && lookbackKeywords.has(name))
       return [this.#source.replaceRange({ start: key.start, end: value.end }, `last:${lookback}`)];
     if (lookbackKeywords.has(name) || optionKeywords.has(name)) return [];
+    const column = key.isQuoted ? null : resolveColumnAlias(key.text);
+    if (column !== null && column !== key.text) return [this.#source.replaceRange(key, column)];
     const nearestName = key.isQuoted ? undefined : findTypoCorrection(name, [...fieldKeywords, 'version']);
     return [
       ...(nearestName === undefined ? [] : [this.#source.replaceRange(key, nearestName)]),
@@ -355,7 +392,7 @@ export class TermParser {
     if (operator === ':') {
       throw new ParseError(
         key,
-        `Unknown field ${quoteForMessage(key.text)}. Valid fields are \`service\`, \`operation\`, \`kind\`, \`status\`, \`version\`, \`to\` and \`text\`, plus \`tool\`, \`model\`, \`agent\`, \`conversation\` and \`said\` for AI agents. To match an attribute, use \`=\`.`,
+        `Unknown field ${quoteForMessage(key.text)}. Valid fields are \`service\`, \`operation\`, \`kind\`, \`status\`, \`version\`, \`to\`, \`span_id\`, \`status_message\` and \`text\`, plus \`tool\`, \`model\`, \`agent\`, \`conversation\` and \`said\` for AI agents. To match an attribute, use \`=\`.`,
         this.#suggestFieldFixes(rawTerm),
       );
     }
@@ -398,10 +435,16 @@ export class TermParser {
     // Adding zero turns negative zero into zero.
     if (Number.isFinite(number) && !value.isQuoted)
       return Number.isSafeInteger(number) ? number + 0 : (parseCanonicalInteger(value.text) ?? number);
+    if (/^\d{4}-\d\d-\d\d/.test(value.text))
+      throw new ParseError(value, 'Expected a number, such as 5 or 0.25. To select spans by time, use the time range.');
+    // Any other attribute, such as a timeout, does not mean the duration of its span.
+    const durationFixes = durationKeyPattern.test(key.text)
+      ? [this.#source.replaceRange(key, /^trace/i.test(key.text) ? 'trace' : '')]
+      : [];
     throw new ParseError(
       value,
       'Expected a number, such as 5 or 0.25. To filter by span duration, omit the attribute name, as in `>200ms`.',
-      [value.isQuoted ? this.#source.replaceRange(value, value.text) : this.#source.replaceRange(key, '')],
+      value.isQuoted ? [this.#source.replaceRange(value, value.text)] : durationFixes,
     );
   }
 
@@ -430,7 +473,8 @@ export class TermParser {
     )) {
       const unitNs = durationUnits.get(unit);
       if (unitNs === undefined) {
-        const lowercaseUnit = unit.toLowerCase();
+        // Grafana and Elasticsearch write a month as `M`, so it must not become a minute.
+        const lowercaseUnit = unit === 'M' ? unit : unit.toLowerCase();
         const word = unitNamePrefixes.find(([prefix]) => lowercaseUnit.startsWith(prefix))?.[1] ?? lowercaseUnit;
         const number = part.slice(0, part.length - unit.length);
         throw new ParseError(
@@ -453,6 +497,25 @@ export class TermParser {
  * which would match every span, and for keys such as `event.name`, which do not describe the span itself.
  */
 const canReferToField = ({ key, value }: RawTerm): boolean => value.kind !== 'any' && !isForeignToSpan(key.text);
+
+/** Parses a test such as `failed=true`. Returns null if the value is no boolean. */
+function parseErrorFlag({ operator, value }: RawTerm): SpanCondition | null {
+  if (!/^!?=(true|false|yes|no|0|1)$/i.test(`${operator}${value.text}`)) return null;
+  return negateIf(/^(false|no|0)$/i.test(value.text) !== (operator === '!='), { kind: 'status', value: 2 });
+}
+
+const isSpanId = ({ kind, text }: ValueToken): boolean => kind === 'text' && /^(?:0x)?[\da-f]{16}$/i.test(text);
+
+function parseSpanId(field: 'span_id' | 'parent_span_id', value: ValueToken): SpanCondition {
+  if (isSpanId(value)) return { kind: 'span-id', field, id: value.text.slice(-16).toLowerCase() };
+  throw new ParseError(value, `${quoteForMessage(value.text)} is not a valid span ID. Use 16 hex digits.`);
+}
+
+/** Whether a `trace` term that has no valid ID was meant to have one, and not a duration. */
+function isMeantAsTraceId({ operator, value }: RawTerm): boolean {
+  if (operator === ':') return !/^(?:[\d.]+(?:[nuµμm]?s|[mhdw]))+$/.test(value.text);
+  return operator === '=' && /^(?:0x)?[\da-f-]{16,}$/i.test(value.text) && !/^\d+d$/.test(value.text);
+}
 
 /** Matches both the current and the deprecated name of the attribute. */
 const formatHttpStatusQuery = (code: string): string =>

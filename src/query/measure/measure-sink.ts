@@ -1,12 +1,13 @@
 /** Receives the spans of a scan on the main thread, and adds them to a `MeasureTable`. */
 import type { RootValueReader } from '../aggregate/group-values.ts';
 import { allKeys } from '../keys/key-partition.ts';
+import { readsSpanId } from '../language/group-key.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { ColumnSink } from '../scan/span-sink.ts';
 import type { SpanSink } from '../scan/span-sink.ts';
 import type { SpanVisitor } from '../scan/span-slice.ts';
 import type { SharedRoots } from '../vector/trace-values.ts';
-import { listRootKeys } from './measure-plan.ts';
+import { listPlanKeys, listRootKeys } from './measure-plan.ts';
 import type { MeasureTable, TablePart } from './measure-table.ts';
 import { type MeasureParams, measureTask } from './measure-task.ts';
 import { SpanMeasurer } from './span-measurer.ts';
@@ -34,6 +35,8 @@ export class MeasureSink implements SpanSink {
     const table = this.#table;
     const roots = this.#options.roots?.shared ?? null;
     if (roots === null && listRootKeys(table.plan).length > 0) return undefined;
+    // Columns have no span IDs.
+    if (listPlanKeys(table.plan).some(readsSpanId)) return undefined;
     // Workers keep all groups and values, so the passes of a query share their cached results.
     const everything = { selectedGroups: null, groupPartition: null, rowPartition: null, valuePartition: allKeys };
     return {

@@ -5,6 +5,7 @@ import type { LogIndex } from '../../raft/types.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { mayContainSubstring } from '../../store/packs/pack-column.ts';
 import {
+  defineSpanIdProbe,
   defineTextColumn,
   durationColumn,
   entryColumn,
@@ -19,7 +20,7 @@ import type { Selection, SlotVerdicts } from '../tasks/selection.ts';
 import type { Kernel } from './kernel.ts';
 import type { Address, Doubles, Vector } from './operators.ts';
 import { PartClasses } from './part-classes.ts';
-import type { Fields, Part, PartTraces } from './part.ts';
+import { type Fields, type Part, type PartTraces, readFewestClasses } from './part.ts';
 import type { PartScopes } from './scope-classifier.ts';
 import type { PartSteps, StepBounds } from './step-bounds.ts';
 import { bitwiseOr, rejected } from './vector-constants.ts';
@@ -86,7 +87,11 @@ export class PackPart implements Part {
     return blocks.filter((index) => kernel.getWord(used, index - first) === 0);
   }
 
-  *readClasses<Scope>({ packColumn }: Fields, scopes: PartScopes<Scope>): WaitingJob<PartClasses<Scope>> {
+  readClasses<Scope>(fields: Fields, scopes: PartScopes<Scope>): WaitingJob<PartClasses<Scope>> {
+    return readFewestClasses(this.kernel, fields, (needed) => this.#readClasses(needed, scopes));
+  }
+
+  *#readClasses<Scope>({ packColumn }: Fields, scopes: PartScopes<Scope>): WaitingJob<PartClasses<Scope>> {
     const { classCount, spans, offsets, scopeNumbers, codes } = yield* this.reader.read(packColumn);
     const { kernel } = this;
     const positions = kernel.op.gather(this.putCodes(scopeNumbers), classCount, kernel.putVector(scopes.positions), 0);
@@ -105,6 +110,10 @@ export class PackPart implements Part {
     for (const key of attributeKeys)
       if (mayContainSubstring(yield* this.reader.read(defineTextColumn(key)), substring)) return true;
     return false;
+  }
+
+  *mayHaveSpanId(id: string): WaitingJob<boolean> {
+    return (yield* this.reader.read(defineSpanIdProbe(id))).mayBePresent;
   }
 
   *readSteps(bounds: StepBounds): WaitingJob<PartSteps> {

@@ -5,6 +5,8 @@
  * A *class* is a distinct combination of a scope and a *partial span*, which has only some fields. A query evaluates
  * each class once, instead of each span.
  */
+import { canHavePeerAddress } from '../../otlp/address-keys.ts';
+import { readPeerAddress } from '../../otlp/peer-address.ts';
 import type { WaitingJob } from '../../platform/waiting-job.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import {
@@ -21,7 +23,7 @@ import type { Address, Doubles, Vector } from './operators.ts';
 import type { PartClasses } from './part-classes.ts';
 import type { PartScopes } from './scope-classifier.ts';
 import type { PartSteps, StepBounds } from './step-bounds.ts';
-import { bitwiseOr } from './vector-constants.ts';
+import { bitwiseOr, unresolved } from './vector-constants.ts';
 
 /** A run index lacks a column, so the scan must read the packs. */
 export class ColumnUnavailableError extends Error {}
@@ -36,6 +38,8 @@ export interface Part {
   readClasses<Scope>(fields: Fields, scopes: PartScopes<Scope>): WaitingJob<PartClasses<Scope>>;
   /** Returns false if no span has these bytes in the attributes of `fields`. */
   mayContain(fields: Fields, substring: Buffer): WaitingJob<boolean>;
+  /** Returns false if no span has this ID, given in hex, as its own or as that of its parent. */
+  mayHaveSpanId(id: string): WaitingJob<boolean>;
   readSteps(bounds: StepBounds): WaitingJob<PartSteps>;
   /** One u64 per slot: a tick in a run index, and otherwise a time in ns. */
   readStarts(): WaitingJob<{ readonly starts: Address; readonly areTicks: boolean }>;
@@ -67,6 +71,25 @@ export function* readSelectedTraces(part: Part, mask: Vector): WaitingJob<PartTr
   return traces;
 }
 
+/**
+ * Reads classes with `read`. Nearly every URL would form a class of its own, and a run index often omits them, so the
+ * fallback addresses are read only if a call in the part has no other address.
+ */
+export function* readFewestClasses<Scope>(
+  { op }: Kernel,
+  fields: Fields,
+  read: (fields: Fields) => WaitingJob<PartClasses<Scope>>,
+): WaitingJob<PartClasses<Scope>> {
+  if (fields.withoutFallbackAddress === null) return yield* read(fields);
+  const classes = yield* read(fields.withoutFallbackAddress);
+  const findings = { lacksAddress: false };
+  yield* classes.resolve(op.createVector(unresolved, classes.count), (_, bytes, span) => {
+    findings.lacksAddress ||= canHavePeerAddress(span.kind) && readPeerAddress(bytes, span).length === 0;
+    return 0;
+  });
+  return findings.lacksAddress ? yield* read(fields) : classes;
+}
+
 /** Some fields of a span, and the columns that hold them. */
 export class Fields {
   readonly attributeKeys: readonly string[];
@@ -74,10 +97,13 @@ export class Fields {
   readonly runColumns: readonly string[];
   /** The columns of the maps that may have the attributes as entries. Most do not exist. */
   readonly mapColumns: readonly string[];
+  /** Null unless the projection has `readsFallbackAddress`. */
+  readonly withoutFallbackAddress: Fields | null;
 
   constructor(projection: SpanProjection) {
-    const { fieldTags, attributeKeys, readsRoot } = mergeProjections([projection]);
-    const { keys, mapKeys } = listStoredKeys(listProjectedKeys(projection));
+    const { fieldTags, readsRoot, readsFallbackAddress, ...merged } = mergeProjections([projection]);
+    const attributeKeys = listProjectedKeys({ ...merged, readsFallbackAddress });
+    const { keys, mapKeys } = listStoredKeys(attributeKeys);
     this.attributeKeys = attributeKeys;
     this.packColumn = defineClassColumn(projection);
     this.runColumns = [
@@ -86,5 +112,8 @@ export class Fields {
       ...(readsRoot ? [runColumns.root] : []),
     ];
     this.mapColumns = mapKeys.map(toAttributeColumn);
+    this.withoutFallbackAddress = readsFallbackAddress
+      ? new Fields({ ...projection, readsFallbackAddress: false })
+      : null;
   }
 }

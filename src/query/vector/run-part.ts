@@ -7,7 +7,7 @@ import { CorruptionError } from '../../store/storage-errors.ts';
 import type { Kernel } from './kernel.ts';
 import { type Address, type Classes, type Doubles, none, type Vector } from './operators.ts';
 import { PartClasses } from './part-classes.ts';
-import type { Fields, Part, PartTraces } from './part.ts';
+import { ColumnUnavailableError, type Fields, type Part, type PartTraces, readFewestClasses } from './part.ts';
 import type { RunReader, Section } from './run-batch.ts';
 import type { PartScopes } from './scope-classifier.ts';
 import type { PartSteps, StepBounds } from './step-bounds.ts';
@@ -48,7 +48,17 @@ export class RunPart implements Part {
     return sections;
   }
 
-  *readClasses<Scope>(fields: Fields, scopes: PartScopes<Scope>): WaitingJob<PartClasses<Scope>> {
+  readClasses<Scope>(fields: Fields, scopes: PartScopes<Scope>): WaitingJob<PartClasses<Scope>> {
+    const countSections = (counted: Fields): number =>
+      this.#run.listColumns(counted).filter((column) => this.#run.directory.find(column, this.#number) !== 'empty')
+        .length;
+    const { withoutFallbackAddress } = fields;
+    return withoutFallbackAddress === null || countSections(withoutFallbackAddress) === countSections(fields)
+      ? this.#readClasses(fields, scopes)
+      : readFewestClasses(this.kernel, fields, (needed) => this.#readClasses(needed, scopes));
+  }
+
+  *#readClasses<Scope>(fields: Fields, scopes: PartScopes<Scope>): WaitingJob<PartClasses<Scope>> {
     const sections = yield* this.#readFieldSections(fields);
     const { kernel, slotCount } = this;
     const { op } = kernel;
@@ -79,6 +89,11 @@ export class RunPart implements Part {
     const sections = yield* this.#readFieldSections(fields);
     const needle = this.kernel.put(substring);
     return sections.some(({ start, end }) => this.kernel.op.contains(start, end, needle, substring.length) !== 0);
+  }
+
+  /** A run index has no span IDs. */
+  mayHaveSpanId(): never {
+    throw new ColumnUnavailableError();
   }
 
   /** Whether no span starts in the time range. */

@@ -34,7 +34,7 @@ export function isDecidedByColumns(condition: SpanCondition): boolean {
     return condition.projection !== undefined && isDecidedByColumns(condition.operands);
   if (condition.kind === 'not') return isDecidedByColumns(condition.operands);
   if ('operands' in condition) return condition.operands.every(isDecidedByColumns);
-  return condition.kind !== 'text' && !hasPrefixLimit(condition);
+  return condition.kind !== 'text' && condition.kind !== 'span-id' && !hasPrefixLimit(condition);
 }
 
 /**
@@ -108,6 +108,10 @@ class SelectorCompiler {
       traceIds.add(Buffer.from(condition.id, 'hex'));
       return (part) => selectTraces(part, 'yes', { mode: 'only', traceIds });
     }
+    if (condition.kind === 'span-id')
+      return function* (part) {
+        return (yield* part.mayHaveSpanId(condition.id)) ? 'maybe' : 'no';
+      };
     if (condition.kind !== 'text') return compileAnyValueTest(condition);
     return withoutCertainty(compileAnyValueTest({ kind: 'text', text: condition.text }));
   }

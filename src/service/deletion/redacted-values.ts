@@ -107,7 +107,8 @@ export function listFalseMatches(condition: ValueCondition): StampedSpans[] {
     const chanceTest = buildChanceMatchTest(condition);
     if (chanceTest !== null)
       matches.push({ stamp: { facts: listHashFacts(condition) }, spans: withTest(condition, chanceTest) });
-    if (chanceTest !== null && isFullTextTest(condition)) matches.push({ stamp: { facts: hashedFieldFacts } });
+    if (chanceTest !== null && (isFullTextTest(condition) || condition.kind === 'status-message'))
+      matches.push({ stamp: { facts: hashedFieldFacts } });
     if (keys !== null)
       matches.push({
         stamp: { facts: listCoveringRuleFacts('hashRule', keys) },

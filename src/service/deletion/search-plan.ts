@@ -191,6 +191,7 @@ export class DeletionSearchPlan {
       case 'span-kind':
       case 'status':
       case 'trace-id':
+      case 'span-id':
       case 'tenant-set':
       case 'redaction':
       case 'root':

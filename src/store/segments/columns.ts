@@ -1,9 +1,10 @@
 /** The columns of a segment that hold one number per span or trace, and the text of its dictionaries. */
 import { SpanFields } from '../../otlp/span-fields.ts';
+import { parentSpanIdTag, spanIdTag } from '../../otlp/span-tags.ts';
 import type { BlockScope } from '../blocks/scope-table.ts';
 import { FieldBuffer } from '../packs/field-buffer.ts';
-import { type ColumnText, mayHoldAttribute } from '../packs/pack-column.ts';
-import { scopeLevel, verbatimLevel } from '../packs/pack-constants.ts';
+import { type ColumnText, mayHoldAttribute, type PackColumn } from '../packs/pack-column.ts';
+import { scopeLevel, spanLevel, verbatimLevel } from '../packs/pack-constants.ts';
 import type { Pack } from '../packs/pack.ts';
 import { listStoredKeys } from './run-columns.ts';
 import type { Column, ColumnSpec, SegmentReader } from './segment.ts';
@@ -212,3 +213,16 @@ export function concatUnpooled(parts: readonly Uint8Array[]): Buffer {
   }
   return result;
 }
+
+/** Searches the span IDs and parent IDs of a pack for `id`, which is in hex. */
+export const defineSpanIdProbe = (id: string): ColumnSpec<Column & { readonly mayBePresent: boolean }> =>
+  defineColumn(`span ID ${id}`, ({ spanIds, columns }) => {
+    const idBytes = Buffer.from(id, 'hex');
+    // An ID with an unusual encoding stays in a column.
+    const mayHoldId = ({ level, tag }: PackColumn): boolean =>
+      level === verbatimLevel || (level === spanLevel && (tag === spanIdTag || tag === parentSpanIdTag));
+    const mayBePresent =
+      Buffer.from(spanIds.buffer, spanIds.byteOffset, spanIds.length).includes(idBytes) ||
+      columns.some((column) => mayHoldId(column) && column.mayContain(idBytes));
+    return { mayBePresent, memoryBytes: id.length };
+  });

@@ -52,7 +52,7 @@ test.each([
   ["name LIKE '%cart%' AND a NOT LIKE 'x%'", 'name=/cart/ a!=/^x/'],
   ['duration between 1s and 2s', '(>=1s <=2s)'],
   ['{"error":"true","http.status_code":"500"}', 'error http.status_code=500'],
-  ['service =~ "x.*" and error', 'service=/x.*/ error'],
+  ['service =~ "x.*" and error', 'service=/^x/ error'],
   ['service:a&&error', 'service:a error'],
   ['a=x, error', 'a=x error'],
 ])('suggests an equivalent for the Lucene, SQL or Jaeger query %s', (text, equivalent) =>

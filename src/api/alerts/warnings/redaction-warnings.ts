@@ -1,4 +1,5 @@
 /** Finds the inputs of a rule or a query that redaction removes or changes before spans are stored (docs/redaction.md). */
+import { primaryAddressKeys } from '../../../otlp/address-keys.ts';
 import { genAiKeys } from '../../../otlp/agents/genai-keys.ts';
 import { AttributeNames } from '../../../otlp/attribute-names.ts';
 import { listMapNames } from '../../../otlp/map-entries.ts';
@@ -87,7 +88,9 @@ function listConditionUses(condition: ValueCondition): AttributeUse[] {
   const needsValue = test.kind !== 'exists' && !isHashLike(getExactValue(condition) ?? '');
   const isNumeric = test.kind === 'compare' || ('isString' in test && !test.isString && canEqualNonString(test.text));
   const isText = condition.kind === 'attribute' && !isNumeric;
-  return (getAttributeKeys(condition) ?? []).map((key) => ({ key, needsValue, isText }));
+  // URLs are often redacted, and most calls have an address without them.
+  const keys = condition.kind === 'to' ? primaryAddressKeys : (getAttributeKeys(condition) ?? []);
+  return keys.map((key) => ({ key, needsValue, isText }));
 }
 
 function listReportUses({ measures = [], keys = [] }: QueryInputs): AttributeUse[] {
@@ -111,7 +114,9 @@ function checkCondition(condition: ValueCondition, redaction: RedactionRules): s
   const warnings: string[] = [];
   if (getAttributeKeys(condition) === null && (mayRemoveText(redaction) || redaction.hash.length > 0))
     warnings.push(
-      'The query searches all text or all attributes, but cannot find what redaction has removed or hashed. Test a specific attribute instead.',
+      condition.kind === 'status-message'
+        ? 'The query tests the status message, which redaction may have removed or hashed.'
+        : 'The query searches all text or all attributes, but cannot find what redaction has removed or hashed. Test a specific attribute instead.',
     );
   const name = condition.kind === 'operation' && condition.test.kind !== 'pattern' ? condition.test.text : null;
   if (name !== null && mayReplaceSpanName(redaction, name))

@@ -22,6 +22,7 @@ import { type AlertRule, listTraceConjuncts } from '../../../service/alerts/aler
 import { needsMinCount } from '../../../service/alerts/window-measurement.ts';
 import { type AccessConfig, listAccessWarnings, listRequiredNames } from './access-warnings.ts';
 import { listLogicWarnings } from './logic-warnings.ts';
+import { listQueryNameWarnings, listRuleNameWarnings } from './name-warnings.ts';
 import { listRedactionWarnings } from './redaction-warnings.ts';
 import {
   getRuleInputs,
@@ -76,6 +77,7 @@ export class RuleChecker {
     const fixedWarnings = this.#fixedWarnings.get(rule) ?? [
       ...listLogicWarnings(rule),
       ...listTextWarnings(rule),
+      ...listRuleNameWarnings(rule.traces, rule.query),
       ...this.#checkFlags(inputs, 'rule'),
       ...checkPrices(rule, config),
     ];
@@ -90,7 +92,7 @@ export class RuleChecker {
   }
 
   listArchiveRuleWarnings({ tenant, query }: QueryRule): string[] {
-    const traces = this.#archiveConditions.get(query) ?? parseQuery(query).traces;
+    const traces = this.#archiveConditions.get(query) ?? parseQuery(query, 'strict').traces;
     this.#archiveConditions.set(query, traces);
     const auth = this.#deps.getAuthFile();
     const isForAll = tenant === anyTenant;
@@ -98,6 +100,7 @@ export class RuleChecker {
     return [
       ...(isForAll && auth !== null ? [] : listAccessWarnings(rule, this.#config, auth)),
       ...this.#checkFlags({ traces }, 'rule'),
+      ...listRuleNameWarnings(traces, query),
     ].slice(0, maxWarnings);
   }
 
@@ -122,6 +125,7 @@ export class RuleChecker {
         .filter((name) => services?.has(name) === false)
         .map((name) => `The query tests the service ${quote(name)}, which this client may not read.`),
       ...this.#checkFlags(inputs, 'query'),
+      ...listQueryNameWarnings(traces),
     ]);
     return [...warnings].slice(0, maxWarnings);
   }

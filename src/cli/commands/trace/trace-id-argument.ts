@@ -2,7 +2,7 @@
 import { extractTraceId, invalidTraceIdMessage } from '../../../otlp/trace-id.ts';
 import { CommandError } from '../../command.ts';
 
-export const traceIdArgs = { 'trace-id': 'Trace ID, as a hex string, a UUID or a traceparent value' };
+export const traceIdArgs = { 'trace-id': 'Trace ID, as a hex string, a UUID, an X-Ray ID or a traceparent value' };
 
 /** Returns 32 hex digits. Throws CommandError if the argument is not a trace ID, and appends `hint` to the message. */
 export function parseTraceIdArgument(argv: Readonly<Record<string, unknown>>, hint = ''): string {
