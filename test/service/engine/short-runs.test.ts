@@ -69,8 +69,8 @@ class Shop {
     await this.cluster.runFor(shortRunIdleMs + 3_000);
   }
 
-  async sumCents(): Promise<number> {
-    const { traces } = parseQuery('cents>0');
+  async sumCents(query = 'cents>0'): Promise<number> {
+    const { traces } = parseQuery(query);
     const request = { traces, time: lastHour, stepMs: null, measures: [parseMeasure('sum(cents)')] };
     const response = measureSpans(this.node.runningStore.getScopedReadApi({ services: null }), 'stale', request);
     return Number((await this.cluster.scheduler.complete(response)).result.total.values[0]);
@@ -296,4 +296,22 @@ test('the scrub recomputes no run index in the first minute after startup', asyn
   expect(scrubber.status.findings).toBe(0);
   await cluster.runFor(3_000);
   expect(scrubber.status.findings).toBe(1);
+});
+
+test.each([
+  ['every call has another address', { 'server.address': 'named' }, 'to:named'],
+  ['a call has only a URL', {}, 'to:rates.example'],
+])('indexed runs find destinations and span IDs if %s', async (_, attributes, query) => {
+  const shop = await Shop.launch();
+  const calls = Array.from({ length: 4 }, (_unused, number) => ({
+    ...createSpan(number, { ...attributes, cents: 1, 'http.url': `http://rates.example/${number}` }, 10),
+    kind: 3,
+    spanId: `${number + 1}`.padStart(16, 'a'),
+  }));
+  for (const call of calls) await shop.cluster.send(shop.node, [call]);
+  await shop.rest();
+  expect(shop.runs).not.toEqual([]);
+  expect(await shop.sumCents(query)).toBe(4);
+  expect(await shop.sumCents('to:""')).toBe(0);
+  expect(await shop.sumCents(`span_id:${'2'.padStart(16, 'a')}`)).toBe(1);
 });
