@@ -59,11 +59,12 @@ export function findPeerAddress(
 
 /**
  * Returns the address as UTF-8 bytes, which are empty if the span has none. `fields` must have been read from `bytes`.
+ * With `primary`, ignores the `fallbackAddressKeys`.
  */
-export function readPeerAddress(bytes: Uint8Array, fields: SpanFields): Uint8Array {
+export function readPeerAddress(bytes: Uint8Array, fields: SpanFields, keys: 'all' | 'primary' = 'all'): Uint8Array {
   if (!canHavePeerAddress(fields.kind)) return noBytes;
   const { length, start, end } = getSpanAttributes(bytes, fields);
-  let [bestAddress, bestRank]: [Uint8Array, number] = [noBytes, Infinity];
+  let [bestAddress, bestRank]: [Uint8Array, number] = [noBytes, keys === 'all' ? Infinity : primaryAddressKeys.length];
   for (let index = 0; index < length; index += 1) {
     const offset = start[index] as number;
     const keyLength = peekKeyLength(bytes, offset, end[index] as number);

@@ -185,8 +185,12 @@ export function createFederatedStatistics(options: MeasureOptions, searches: Fed
     const { firstMs } = mergeCallGraphs(responses, 1);
     if (responses.length > 1 && countSpans(responses) <= maxExactMapSpans) {
       const builder = new CallGraphBuilder(time);
+      const toKey = (service: string, address: string): string => JSON.stringify([service, address]);
+      const addresses = new Set(
+        responses.flatMap(({ backends = [] }) => backends.map(({ caller, address }) => toKey(caller, address))),
+      );
       const { isComplete } = await searches.sample(consistency, time, maxExactMapTraces, (spans) =>
-        builder.addTrace(spans),
+        builder.addTrace(spans, ({ service, address }) => addresses.has(toKey(service, address))),
       );
       const sum = new CallGraphSum();
       await options.executor.run(sum.add(builder.result()));

@@ -20,6 +20,7 @@ import { readPeerAddress } from '../../otlp/peer-address.ts';
 import { readTenant } from '../../otlp/provenance.ts';
 import { type AttributeRanges, kindTag, SpanFields, statusTag } from '../../otlp/span-fields.ts';
 import type { WaitingJob } from '../../platform/waiting-job.ts';
+import { urlAddressFlag } from '../../store/blocks/block-format.ts';
 import { getCanonicalType, valueTypes } from '../../store/blocks/canonical-value.ts';
 import { computeFingerprintAt, type Fingerprint } from '../../store/blocks/fingerprint.ts';
 import { type BlockScope, getScope } from '../../store/blocks/scope-table.ts';
@@ -124,6 +125,8 @@ export interface JoinedCalls extends Pick<SampledCallGraph, 'firstMs'> {
 interface SpanRole extends JoinRole, CallLabels, Omit<Callee, 'service'> {
   /** The system that the spans call or consume from, if they have no address. */
   readonly system: MapNode | null;
+  /** If the address is a fallback, the role that the spans have where the rollups do not count them by it. */
+  readonly withoutFallback: SpanRole | null;
   spanCount: number;
   orphanCount: number;
   /** The durations of the spans that another service called, by the role of the caller. */
@@ -131,6 +134,12 @@ interface SpanRole extends JoinRole, CallLabels, Omit<Callee, 'service'> {
   /** The durations of the spans, by the service that handled them. Empty unless they have an address or a system. */
   readonly byCallee: Map<string | null, HistogramAccumulator>;
 }
+
+/** Whether the rollups count a call by its fallback address. Those of blocks from before format level 16 do not. */
+type FallbackTest = (labels: CallLabels) => boolean;
+
+const resolveFallback = (role: SpanRole, isInRollups: FallbackTest): SpanRole =>
+  role.withoutFallback === null || isInRollups(role) ? role : role.withoutFallback;
 
 const rowsPerYield = 1_024;
 /** The attributes that name a system, with the current name before the deprecated one. */
@@ -179,16 +188,16 @@ export class CallGraphBuilder {
   }
 
   /** Adds and joins the spans of a whole trace. */
-  *addTrace(spans: readonly SpanSlice[]): Generator<void, void, void> {
+  *addTrace(spans: readonly SpanSlice[], isInRollups: FallbackTest = () => true): Generator<void, void, void> {
     yield* visitEachSpan(spans, (scope, bytes, fields) => {
       // Skip placeholders, which only hold the log records of missing spans.
-      if (!isRecordScope(scope)) this.#addSpan({ bytes, fields, scope });
+      if (!isRecordScope(scope)) this.#addSpan({ bytes, fields, scope }, isInRollups);
     });
     yield* this.join();
   }
 
   /** Returns whether the span is counted, because it starts in the time range. */
-  #addSpan(span: StoredSpan): boolean {
+  #addSpan(span: StoredSpan, isInRollups: FallbackTest): boolean {
     const { bytes, fields } = span;
     const { traceIdOffset, spanIdOffset, parentSpanIdOffset, parentSpanIdLength, startNs } = fields;
     if (this.#spanView?.bytes !== bytes) this.#spanView = { bytes, view: toDataView(bytes) };
@@ -196,7 +205,8 @@ export class CallGraphBuilder {
     const isCounted = startNs >= this.#time.fromNs && startNs <= this.#time.toNs;
     this.#join.setTrace(bytes, traceIdOffset, this.#getLastSegment(computeFingerprintAt(view, traceIdOffset)));
     this.#join.add(view, spanIdOffset, parentSpanIdLength === spanIdBytes ? parentSpanIdOffset : spanIdOffset);
-    this.#join.setDetails(this.#getRole(span), Number(startNs & 0xffff_ffffn), fields.durationNs, isCounted);
+    const role = resolveFallback(this.#getRole(span), isInRollups);
+    this.#join.setDetails(role, Number(startNs & 0xffff_ffffn), fields.durationNs, isCounted);
     return isCounted;
   }
 
@@ -206,12 +216,15 @@ export class CallGraphBuilder {
     const { scopes } = yield* reader.read(scopeColumn);
     const classes = yield* reader.read(roleColumn);
     const addRows = this.#createRowAdder(pack, { scopes, classes, verdicts });
+    const entries = yield* pack.readEntryTable();
     let rowCount = 0;
     for (const index of blocks) {
       const block = PackedBlock.open(pack, index);
       if (block === null) continue;
       const rows = block.getRows();
-      if (addRows(rows)) this.#firstMs = Math.min(this.#firstMs ?? Infinity, block.timeMs);
+      const entry = entries[index - pack.first];
+      const hasFallbacks = entry !== undefined && 'block' in entry && (entry.block.flags & urlAddressFlag) !== 0;
+      if (addRows(rows, () => hasFallbacks)) this.#firstMs = Math.min(this.#firstMs ?? Infinity, block.timeMs);
       rowCount += rows.end - rows.start;
       if (rowCount < rowsPerYield) continue;
       rowCount = 0;
@@ -220,7 +233,10 @@ export class CallGraphBuilder {
   }
 
   /** The returned function reports whether any of the rows is counted. */
-  #createRowAdder(pack: Pack, { scopes, classes, verdicts }: SelectedColumns): (rows: RowRange) => boolean {
+  #createRowAdder(
+    pack: Pack,
+    { scopes, classes, verdicts }: SelectedColumns,
+  ): (rows: RowRange, isInRollups: FallbackTest) => boolean {
     const { rowShape, rowSlot, rowTrace, rowParent, startTimes, endTimes } = pack.rows;
     const { codes, scopeNumbers, spans, offsets } = classes;
     const traceIds = Buffer.from(pack.traceIds.buffer, pack.traceIds.byteOffset, pack.traceIds.length);
@@ -229,19 +245,22 @@ export class CallGraphBuilder {
     const [fromHigh, fromLow] = toWords(this.#time.fromNs);
     const [toHigh, toLow] = toWords(this.#time.toNs);
     const classRoles = Array.from<SpanRole | undefined>({ length: classes.classCount });
-    const addVerbatimSpan = (spanClass: number): boolean => {
+    const addVerbatimSpan = (spanClass: number, isInRollups: FallbackTest): boolean => {
       const fields = new SpanFields();
       fields.read(spans, offsets[spanClass] as number, offsets[spanClass + 1] as number);
-      return this.#addSpan({ scope: getScope(scopes, scopeNumbers[spanClass] as number), bytes: spans, fields });
+      return this.#addSpan(
+        { scope: getScope(scopes, scopeNumbers[spanClass] as number), bytes: spans, fields },
+        isInRollups,
+      );
     };
-    return ({ start, end }) => {
+    return ({ start, end }, isInRollups) => {
       let hasCounted = false;
       for (let row = start, trace = -1; row < end; row += 1) {
         const slot = rowSlot[row] as number;
         if (typeof verdicts !== 'number' && verdicts[slot] === no) continue;
         const spanClass = codes[slot] as number;
         if (hasVerbatimSpans && pack.isVerbatim(rowShape[row] as number)) {
-          hasCounted = addVerbatimSpan(spanClass) || hasCounted;
+          hasCounted = addVerbatimSpan(spanClass, isInRollups) || hasCounted;
           trace = -1;
           continue;
         }
@@ -258,14 +277,15 @@ export class CallGraphBuilder {
           (high < toHigh || (high === toHigh && low <= toLow));
         const parent = rowParent[row] as number;
         this.#join.add(spanIds, spanIdBytes * row, spanIdBytes * (parent < 0 ? row : parent));
-        this.#join.setDetails(role, low | 0, Math.max(0, durationNs), isCounted);
+        this.#join.setDetails(resolveFallback(role, isInRollups), low | 0, Math.max(0, durationNs), isCounted);
         hasCounted ||= isCounted;
       }
       return hasCounted;
     };
   }
 
-  #getRole({ scope, bytes, fields }: StoredSpan): SpanRole {
+  #getRole(span: StoredSpan, addressKeys: 'all' | 'primary' = 'all'): SpanRole {
+    const { scope, bytes, fields } = span;
     let source = this.#sources.get(scope);
     if (source === undefined) {
       source = { tenant: readTenant(scope), service: decodeServiceName(scope) };
@@ -274,14 +294,16 @@ export class CallGraphBuilder {
     const { tenant, service } = source;
     const { kind, statusCode, attributes } = fields;
     const isOutgoing = canHavePeerAddress(kind);
-    const address = isOutgoing ? decodeUtf8(readPeerAddress(bytes, fields)) : '';
+    const address = isOutgoing ? decodeUtf8(readPeerAddress(bytes, fields, addressKeys)) : '';
+    const isFallback = address !== '' && readPeerAddress(bytes, fields, 'primary').length === 0;
     const database = isOutgoing ? readSystemName(bytes, attributes, systemKeys.database) : null;
     const broker = isOutgoing ? readSystemName(bytes, attributes, systemKeys.messaging) : null;
     const isError = statusCode === statusCodes.error;
     // The join treats only spans with the same role as resent copies, so the key includes the tenant.
-    const key = JSON.stringify([tenant, service, kind, isError, address, database, broker]);
+    const key = JSON.stringify([tenant, service, kind, isError, address, isFallback, database, broker]);
     const knownRole = this.#rolesByKey.get(key);
     if (knownRole !== undefined) return knownRole;
+    const withoutFallback = isFallback ? this.#getRole(span, 'primary') : null;
     const isClient = kind === spanKind.client;
     const systemName = address === '' ? (isClient ? database : broker) : null;
     const role: SpanRole = {
@@ -294,6 +316,7 @@ export class CallGraphBuilder {
       database,
       broker,
       system: systemName === null ? null : { name: systemName, kind: isClient ? 'database' : 'messaging' },
+      withoutFallback,
       spanCount: 0,
       orphanCount: 0,
       byCaller: new Map(),

@@ -75,7 +75,8 @@ function generateTrace(trace: number): void {
     random.below(5) === 0 ? add(service, server, call.parent, { id: call.id }) : add(service, server, call.id);
   const root = add('web', server, 0);
 
-  const cartCall = add('web', client, root.id);
+  // The rollups of these blocks, which have an old summary format, do not take a URL for an address.
+  const cartCall = add('web', client, root.id, trace % 2 === 0 ? { attributes: { 'http.url': 'http://cart/' } } : {});
   const cart = addServer('cart', cartCall);
   calls.push({ name: 'web > cart', span: cart, peer: cartCall });
   calls.push({ name: 'cart > redis', span: add('cart', client, cart.id, { attributes: { 'db.system': 'redis' } }) });

@@ -78,6 +78,12 @@ test('finds a service and the callee of an address that occur only once', async 
   expect(formatEdges(map)).toContain('cron > report: ~1/0');
 });
 
+test('counts a call that has only a URL once, by its address', async () => {
+  const attributes = { 'http.url': 'http://billing.svc/pay' };
+  const cluster = await launch((minute) => createCall('till', 'billing', minute, { attributes }));
+  expect(formatEdges(await readMap(cluster))).toEqual(['till > billing: 240/0']);
+});
+
 test('attributes the failures of a short incident to the caller that had them', async () => {
   const cluster = await launch((minute) => [
     ...createCall('web', 'bank', minute, { isFailed: minute % 5 === 0 }),
