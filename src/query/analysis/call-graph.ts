@@ -147,15 +147,19 @@ export const systemKeys = {
   database: [Buffer.from('db.system.name'), Buffer.from('db.system')],
   messaging: [Buffer.from('messaging.system')],
 } as const;
-const roleColumn = defineClassColumn({
+const roleProjection = {
   fieldTags: [kindTag, statusTag],
-  readsFallbackAddress: true,
   attributeKeys: [...primaryAddressKeys, ...Object.values(systemKeys).flat().map(String)],
-});
+};
+const roleColumn = defineClassColumn(roleProjection);
+/** Nearly every URL forms a class of its own, so this is used only for the calls that have no primary address. */
+const fallbackRoleColumn = defineClassColumn({ ...roleProjection, readsFallbackAddress: true });
 
 interface SelectedColumns extends Pick<Selection, 'verdicts'> {
   readonly scopes: readonly BlockScope[];
   readonly classes: ClassColumn;
+  /** Null if no block has fallback addresses in its rollups. */
+  readonly fallbackClasses: ClassColumn | null;
 }
 
 export class CallGraphBuilder {
@@ -215,16 +219,19 @@ export class CallGraphBuilder {
     const pack = yield* reader.openPack();
     const { scopes } = yield* reader.read(scopeColumn);
     const classes = yield* reader.read(roleColumn);
-    const addRows = this.#createRowAdder(pack, { scopes, classes, verdicts });
     const entries = yield* pack.readEntryTable();
+    const hasFallbacks = (index: number): boolean => {
+      const entry = entries[index - pack.first];
+      return entry !== undefined && 'block' in entry && (entry.block.flags & urlAddressFlag) !== 0;
+    };
+    const fallbackClasses = blocks.some(hasFallbacks) ? yield* reader.read(fallbackRoleColumn) : null;
+    const addRows = this.#createRowAdder(pack, { scopes, classes, fallbackClasses, verdicts });
     let rowCount = 0;
     for (const index of blocks) {
       const block = PackedBlock.open(pack, index);
       if (block === null) continue;
       const rows = block.getRows();
-      const entry = entries[index - pack.first];
-      const hasFallbacks = entry !== undefined && 'block' in entry && (entry.block.flags & urlAddressFlag) !== 0;
-      if (addRows(rows, () => hasFallbacks)) this.#firstMs = Math.min(this.#firstMs ?? Infinity, block.timeMs);
+      if (addRows(rows, hasFallbacks(index))) this.#firstMs = Math.min(this.#firstMs ?? Infinity, block.timeMs);
       rowCount += rows.end - rows.start;
       if (rowCount < rowsPerYield) continue;
       rowCount = 0;
@@ -235,8 +242,8 @@ export class CallGraphBuilder {
   /** The returned function reports whether any of the rows is counted. */
   #createRowAdder(
     pack: Pack,
-    { scopes, classes, verdicts }: SelectedColumns,
-  ): (rows: RowRange, isInRollups: FallbackTest) => boolean {
+    { scopes, classes, fallbackClasses, verdicts }: SelectedColumns,
+  ): (rows: RowRange, hasFallbacks: boolean) => boolean {
     const { rowShape, rowSlot, rowTrace, rowParent, startTimes, endTimes } = pack.rows;
     const { codes, scopeNumbers, spans, offsets } = classes;
     const traceIds = Buffer.from(pack.traceIds.buffer, pack.traceIds.byteOffset, pack.traceIds.length);
@@ -245,6 +252,13 @@ export class CallGraphBuilder {
     const [fromHigh, fromLow] = toWords(this.#time.fromNs);
     const [toHigh, toLow] = toWords(this.#time.toNs);
     const classRoles = Array.from<SpanRole | undefined>({ length: classes.classCount });
+    const fallbackRoles = new Map<number, SpanRole>();
+    const getFallbackRole = (column: ClassColumn, slot: number): SpanRole => {
+      const spanClass = column.codes[slot] as number;
+      const role = fallbackRoles.get(spanClass) ?? this.#roleEvaluator.evaluate(scopes, column, spanClass);
+      fallbackRoles.set(spanClass, role);
+      return role;
+    };
     const addVerbatimSpan = (spanClass: number, isInRollups: FallbackTest): boolean => {
       const fields = new SpanFields();
       fields.read(spans, offsets[spanClass] as number, offsets[spanClass + 1] as number);
@@ -253,18 +267,20 @@ export class CallGraphBuilder {
         isInRollups,
       );
     };
-    return ({ start, end }, isInRollups) => {
+    return ({ start, end }, hasFallbacks) => {
       let hasCounted = false;
       for (let row = start, trace = -1; row < end; row += 1) {
         const slot = rowSlot[row] as number;
         if (typeof verdicts !== 'number' && verdicts[slot] === no) continue;
         const spanClass = codes[slot] as number;
         if (hasVerbatimSpans && pack.isVerbatim(rowShape[row] as number)) {
-          hasCounted = addVerbatimSpan(spanClass, isInRollups) || hasCounted;
+          hasCounted = addVerbatimSpan(spanClass, () => hasFallbacks) || hasCounted;
           trace = -1;
           continue;
         }
-        const role = (classRoles[spanClass] ??= this.#roleEvaluator.evaluate(scopes, classes, spanClass));
+        let role = (classRoles[spanClass] ??= this.#roleEvaluator.evaluate(scopes, classes, spanClass));
+        if (hasFallbacks && fallbackClasses !== null && role.address === '' && canHavePeerAddress(role.kind))
+          role = getFallbackRole(fallbackClasses, slot);
         if (rowTrace[row] !== trace) {
           trace = rowTrace[row] as number;
           this.#join.setTrace(traceIds, traceIdBytes * trace, this.#getLastSegment(fingerprints[trace] as Fingerprint));
@@ -277,7 +293,7 @@ export class CallGraphBuilder {
           (high < toHigh || (high === toHigh && low <= toLow));
         const parent = rowParent[row] as number;
         this.#join.add(spanIds, spanIdBytes * row, spanIdBytes * (parent < 0 ? row : parent));
-        this.#join.setDetails(resolveFallback(role, isInRollups), low | 0, Math.max(0, durationNs), isCounted);
+        this.#join.setDetails(role, low | 0, Math.max(0, durationNs), isCounted);
         hasCounted ||= isCounted;
       }
       return hasCounted;
