@@ -1,7 +1,7 @@
 /** The tasks that a node runs on its worker threads. Each thread loads everything that this file imports. */
 import type { AnyTask } from './platform/compute.ts';
-import { summarizeTask } from './query/aggregate/summary-task.ts';
-import { callGraphTask } from './query/analysis/call-graph-task.ts';
+import { summarizeTask } from './query/aggregators/summary-task.ts';
+import { callGraphTask } from './query/service-map/call-graph-task.ts';
 import { traceIdsTask, traceRowsTask } from './query/join/trace-ids-task.ts';
 import { measureTask } from './query/measure/measure-task.ts';
 import { traceValuesTask } from './query/scan/trace-value-task.ts';

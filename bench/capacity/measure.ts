@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { MiB, minuteMs, nsPerMs } from '../../src/common/units.ts';
 import { openRealPlatform } from '../../src/platform/real/platform.ts';
-import { getStartUpperBound } from '../../src/query/time-range.ts';
+import { getStartUpperBound } from '../../src/query/time/time-range.ts';
 import { asIndex } from '../../src/raft/types.ts';
 import type { ReadGuard } from '../../src/store/index/searchable-window.ts';
 import { TraceIndex } from '../../src/store/index/trace-index.ts';

@@ -5,7 +5,7 @@
 import { QuorateError } from '../common/errors.ts';
 import type { PortableCondition } from '../query/tasks/portable-condition.ts';
 import type { SpanBatch } from '../query/tasks/span-batch.ts';
-import type { TimeRangeNs } from '../query/time-range.ts';
+import type { TimeRangeNs } from '../query/time/time-range.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { type ArchiveListener, type FileFault, listSkippedFiles } from '../common/archive-faults.ts';
 import type { RemovedFile } from './coverage.ts';

@@ -3,7 +3,7 @@
  */
 import { maskLegalHoldFileNames } from '../common/archive-faults.ts';
 import { toError, QuorateError } from '../common/errors.ts';
-import type { TimeRangeNs } from '../query/time-range.ts';
+import type { TimeRangeNs } from '../query/time/time-range.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';

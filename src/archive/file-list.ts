@@ -1,5 +1,5 @@
 /** The list of files from which an outside engine gets the same rows as Quorate. A directory can have others too. */
-import type { TimeRangeNs } from '../query/time-range.ts';
+import type { TimeRangeNs } from '../query/time/time-range.ts';
 import type { LogIndex } from '../raft/types.ts';
 import type { JournalEntry } from '../store/log/archive-journal.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';

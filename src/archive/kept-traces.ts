@@ -11,7 +11,7 @@ import { requiresSpan } from '../query/language/implication.ts';
 import { parseQuery } from '../query/language/parse-query.ts';
 import { getPrimarySpanCondition } from '../query/language/query-rewrites.ts';
 import { everySpan, matchName, type SpanCondition, type TraceCondition } from '../query/language/query.ts';
-import type { TimeRangeNs } from '../query/time-range.ts';
+import type { TimeRangeNs } from '../query/time/time-range.ts';
 import type { LogBase, QueryRule } from '../raft/types.ts';
 import type { JournalEntry } from '../store/log/archive-journal.ts';
 import type { ArchivedFile, KeepRule } from '../store/log/archive-record.ts';

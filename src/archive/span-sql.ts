@@ -12,7 +12,7 @@ import { bodyKey, severityKey } from '../otlp/logs/stored-record.ts';
 import { listMapNames } from '../otlp/map-entries.ts';
 import { toStoredRecordCondition } from '../query/filter/stored-record-condition.ts';
 import type { LeafCondition, SpanCondition, StringTest, ValueTest } from '../query/language/query.ts';
-import type { TimeRangeNs } from '../query/time-range.ts';
+import type { TimeRangeNs } from '../query/time/time-range.ts';
 import {
   parseCanonicalInteger,
   parseDecimal,

@@ -19,9 +19,9 @@ import { toStoredRecordCondition } from '../query/filter/stored-record-condition
 import { hasOnlySpanConditions } from '../query/language/query-rewrites.ts';
 import type { Query, SpanCondition, TraceCondition } from '../query/language/query.ts';
 import { includePlaceholderSpans, toRecordCondition } from '../query/language/record-condition.ts';
-import { type StoredSpan, visitBlockSpans, visitSelectedTraces } from '../query/scan/block-spans.ts';
-import { copySpan, type SpanSlice, visitEachSpan } from '../query/scan/span-slice.ts';
-import { assembleTrace } from '../query/scan/trace-spans.ts';
+import { type StoredSpan, visitBlockSpans, visitSelectedTraces } from '../query/spans/block-spans.ts';
+import { copySpan, type SpanSlice, visitEachSpan } from '../query/spans/span-slice.ts';
+import { assembleTrace } from '../query/spans/trace-spans.ts';
 import { TraceTallies } from '../query/search/trace-tallies.ts';
 import type { Visibility } from '../query/visibility.ts';
 import { type BackupFile, openBackupFile, readFileBase } from '../recovery/backup-file.ts';

@@ -33,11 +33,11 @@ import type { Pack } from '../store/packs/pack.ts';
 import { SegmentCache } from '../store/segments/segment-cache.ts';
 import type { TombstoneSet } from '../store/tombstone-set.ts';
 import { hasIndexInRange } from '../store/log/sorted-indexes.ts';
-import type { OmittedRecordsHandler } from './joined-records.ts';
-import { MemoryBudget, type QueryMemory } from './keys/memory-budget.ts';
+import type { OmittedRecordsHandler } from './records/joined-records.ts';
+import { MemoryBudget, type QueryMemory } from './budget/memory-budget.ts';
 import type { SpanCondition } from './language/query.ts';
-import type { QueryProgress } from './progress.ts';
-import { getStartUpperBound, type TimeRangeNs } from './time-range.ts';
+import type { QueryProgress } from './budget/progress.ts';
+import { getStartUpperBound, type TimeRangeNs } from './time/time-range.ts';
 import type { Visibility } from './visibility.ts';
 import type { RemoteJoinSource, TraceExpiry } from './join/join-source.ts';
 

@@ -7,7 +7,7 @@ import { statusCode as statusCodes, traceIdBytes } from '../otlp/constants.ts';
 import { readTenant } from '../otlp/provenance.ts';
 import type { ServiceSet } from '../otlp/services.ts';
 import { readServiceName, SpanFields } from '../otlp/span-fields.ts';
-import { type StoredSpan, visitBlockSpans } from '../query/scan/block-spans.ts';
+import { type StoredSpan, visitBlockSpans } from '../query/spans/block-spans.ts';
 import { Visibility } from '../query/visibility.ts';
 import type { Entry, LogIndex } from '../raft/types.ts';
 import type { BlockReader } from '../store/blocks/block-reader.ts';

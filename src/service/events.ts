@@ -8,7 +8,7 @@
 import { badRequest, QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import { defaultTenant } from '../common/tenants.ts';
-import type { QueryThrottle } from '../query/scan/throttle.ts';
+import type { QueryThrottle } from '../query/budget/throttle.ts';
 import type { Visibility } from '../query/visibility.ts';
 import { asIndex, type Entry, type LogIndex } from '../raft/types.ts';
 import type { NodeContext } from '../replication/log-group.ts';

@@ -23,7 +23,7 @@ import type { Clock } from '../platform/clock.ts';
 import type { Codec } from '../platform/codec.ts';
 import type { Executor } from '../platform/executor.ts';
 import { Semaphore } from '../platform/semaphore.ts';
-import { visitTraceSpans } from '../query/scan/block-spans.ts';
+import { visitTraceSpans } from '../query/spans/block-spans.ts';
 import type { Visibility } from '../query/visibility.ts';
 import { emptyLog, type Entry, type LogIndex } from '../raft/types.ts';
 import type { LocalBlockId } from '../store/blocks/block-format.ts';

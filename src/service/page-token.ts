@@ -8,7 +8,7 @@ import { formatQuery } from '../query/language/format-query.ts';
 import type { Query } from '../query/language/query.ts';
 import { areOperandIndexesValid, ensureRanked } from '../query/search/ranking.ts';
 import type { SearchPosition } from '../query/search/search.ts';
-import type { TimeRangeNs } from '../query/time-range.ts';
+import type { TimeRangeNs } from '../query/time/time-range.ts';
 import { asIndex } from '../raft/types.ts';
 import type { LocalBlockId } from '../store/blocks/block-format.ts';
 import type { ReadSnapshot } from './views/read-snapshot.ts';

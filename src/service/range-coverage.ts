@@ -8,7 +8,7 @@ import { findKeptFromMs } from '../archive/kept-traces.ts';
 import { archivedGap, type Gap } from '../common/gaps.ts';
 import { nsPerMs } from '../common/units.ts';
 import type { TraceCondition } from '../query/language/query.ts';
-import type { TimeRangeNs } from '../query/time-range.ts';
+import type { TimeRangeNs } from '../query/time/time-range.ts';
 import type { Visibility } from '../query/visibility.ts';
 import { emptyLog } from '../raft/types.ts';
 import type { NodeContext } from '../replication/log-group.ts';

@@ -1,7 +1,7 @@
 /** Reports the expired part of an aggregation's time range (rule D7 in docs/protocol.md). */
 import type { Gap } from '../common/gaps.ts';
 import type { SearchOptions } from '../query/search/search.ts';
-import type { TimeRangeNs } from '../query/time-range.ts';
+import type { TimeRangeNs } from '../query/time/time-range.ts';
 
 /** Wraps a read of `time`, so that its result has the gaps of that range. `withSearchView` adds the other gaps. */
 export const withRangeGaps =

@@ -1,10 +1,10 @@
 /** The resources that the reads of all clients share on a node, and that keep reads from starving its other work. */
 import { limits } from '../common/limits.ts';
 import { Semaphore } from '../platform/semaphore.ts';
-import { CallGraphScanner } from '../query/analysis/call-graph-scan.ts';
-import { MemoryBudget } from '../query/keys/memory-budget.ts';
+import { CallGraphScanner } from '../query/service-map/call-graph-scan.ts';
+import { MemoryBudget } from '../query/budget/memory-budget.ts';
 import { RebuiltWindowCache } from '../query/read-view.ts';
-import { QueryThrottle } from '../query/scan/throttle.ts';
+import { QueryThrottle } from '../query/budget/throttle.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { DiskReadSemaphore } from '../store/log/disk-read-semaphore.ts';
 import { LongQueryScheduler } from './views/long-query.ts';

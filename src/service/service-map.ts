@@ -3,16 +3,16 @@
  * statistics.
  */
 import { addressGrouping, type CallRatesResult, type Grouping } from '../query/statistics/call-rates.ts';
-import type { SampledCallGraph } from '../query/analysis/call-graph.ts';
+import type { SampledCallGraph } from '../query/service-map/call-graph.ts';
 import {
   type Neighborhood,
   findDependencies,
   type MapDependency,
   buildServiceMap,
   type ServiceMapResult,
-} from '../query/analysis/service-map-builder.ts';
-import { createHourlySteps, type TimeSteps } from '../query/scan/time-steps.ts';
-import type { TimeRangeNs } from '../query/time-range.ts';
+} from '../query/service-map/service-map-builder.ts';
+import { createHourlySteps, type TimeSteps } from '../query/time/time-steps.ts';
+import type { TimeRangeNs } from '../query/time/time-range.ts';
 import type { Consistency, AggregationResult } from './views/consistency.ts';
 
 export interface CompletedDependencies {

@@ -16,7 +16,7 @@ import { defaultTenant } from '../common/tenants.ts';
 import type { ReadAccess } from '../otlp/services.ts';
 import type { Executor } from '../platform/executor.ts';
 import type { Limiter, Semaphore } from '../platform/semaphore.ts';
-import type { QueryProgress } from '../query/progress.ts';
+import type { QueryProgress } from '../query/budget/progress.ts';
 import { type TraceContents, Visibility } from '../query/visibility.ts';
 import { supportedFormatLevels } from '../raft/format-level.ts';
 import { emptyLog, type NodeId, toNodeId } from '../raft/types.ts';

@@ -12,12 +12,12 @@ import { getPrimarySpanCondition, hasOnlySpanConditions } from '../query/languag
 import { everySpan, type Query } from '../query/language/query.ts';
 import { toRecordCondition } from '../query/language/record-condition.ts';
 import type { ReadView } from '../query/read-view.ts';
-import { visitBlockSpans } from '../query/scan/block-spans.ts';
-import { OpenBlockCache } from '../query/scan/block-cache.ts';
-import { readTraceSpans } from '../query/scan/trace-spans.ts';
-import type { SpanSlice } from '../query/scan/span-slice.ts';
+import { visitBlockSpans } from '../query/spans/block-spans.ts';
+import { OpenBlockCache } from '../query/spans/block-cache.ts';
+import { readTraceSpans } from '../query/spans/trace-spans.ts';
+import type { SpanSlice } from '../query/spans/span-slice.ts';
 import { ensureRanked } from '../query/search/ranking.ts';
-import { allTime } from '../query/time-range.ts';
+import { allTime } from '../query/time/time-range.ts';
 import { asIndex, type LogIndex } from '../raft/types.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
 import type { BlockScope } from '../store/blocks/scope-table.ts';

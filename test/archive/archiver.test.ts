@@ -8,7 +8,7 @@ import { toError } from '../../src/common/errors.ts';
 import { limits } from '../../src/common/limits.ts';
 import { runSync } from '../../src/platform/executor.ts';
 import { asIndex, type Entry } from '../../src/raft/types.ts';
-import { visitBlockSpans } from '../../src/query/scan/block-spans.ts';
+import { visitBlockSpans } from '../../src/query/spans/block-spans.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
 import { NotInLogError } from '../../src/store/log/block-log.ts';
 import { simCodec } from '../sim/platform/codec.ts';

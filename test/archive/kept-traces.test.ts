@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { findKeptFromMs } from '../../src/archive/kept-traces.ts';
 import { dayMs } from '../../src/common/units.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
-import { allTime } from '../../src/query/time-range.ts';
+import { allTime } from '../../src/query/time/time-range.ts';
 import type { LogBase, QueryRule } from '../../src/raft/types.ts';
 import type { JournalEntry } from '../../src/store/log/archive-journal.ts';
 import { computeRulesDigest } from '../../src/store/log/query-rules.ts';

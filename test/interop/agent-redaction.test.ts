@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { usageKeys } from '../../src/query/analysis/agent-usage.ts';
+import { usageKeys } from '../../src/query/agents/agent-usage.ts';
 import { TestNode } from '../api/test-node.ts';
 import { findStoredKeywords } from '../support/stored-bytes.ts';
 import { createAppEnvironment } from './agents/agent-apps.ts';

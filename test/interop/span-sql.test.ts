@@ -11,7 +11,7 @@ import { writeParquetFile } from '../../src/archive/process/parquet/file-writer.
 import { readSpanBatches } from '../../src/archive/process/parquet/row-groups.ts';
 import { buildSpanSql } from '../../src/archive/span-sql.ts';
 import type { SpanCondition } from '../../src/query/language/query.ts';
-import type { TimeRangeNs } from '../../src/query/time-range.ts';
+import type { TimeRangeNs } from '../../src/query/time/time-range.ts';
 import { matchesSpanCondition, type NaiveSpan } from '../query/naive-search.ts';
 import { RandomLog } from '../query/random-log.ts';
 import { generateSpanCondition } from '../query/random-query.ts';

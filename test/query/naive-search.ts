@@ -12,7 +12,7 @@ import type {
   TraceCondition,
   ValueTest,
 } from '../../src/query/language/query.ts';
-import type { TimeRangeNs } from '../../src/query/time-range.ts';
+import type { TimeRangeNs } from '../../src/query/time/time-range.ts';
 import type { TraceSummary } from '../../src/query/filter/trace-matcher.ts';
 
 /** A span with its resource and scope, in OTLP JSON. Fields with default values are omitted. */

@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { IndexedNode, nowMs } from '../store/index/indexed-node.ts';
 import type { LogIndex } from '../../src/raft/types.ts';
 import { Visibility } from '../../src/query/visibility.ts';
-import { createStepsBetween } from '../../src/query/scan/time-steps.ts';
+import { createStepsBetween } from '../../src/query/time/time-steps.ts';
 import { createReadView, type PinnedLog } from '../../src/query/read-view.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { hourMs } from '../../src/common/units.ts';

@@ -5,8 +5,8 @@ import { computeSpanHistogram } from '../../src/query/statistics/span-histogram.
 import { sumCounts } from '../../src/query/counts.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { createReadView, type PinnedLog, type ScanWindow } from '../../src/query/read-view.ts';
-import { coarsenSteps, computeCompleteFromMs } from '../../src/query/scan/rollups.ts';
-import { createStepsBetween } from '../../src/query/scan/time-steps.ts';
+import { coarsenSteps, computeCompleteFromMs } from '../../src/query/rollups/rollups.ts';
+import { createStepsBetween } from '../../src/query/time/time-steps.ts';
 import { Visibility } from '../../src/query/visibility.ts';
 import { IndexedNode, nowMs } from '../store/index/indexed-node.ts';
 import { readNoDuplicates } from './no-duplicates.ts';

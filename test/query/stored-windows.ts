@@ -18,7 +18,7 @@ import { type NaiveSpan, parseNaiveSpans } from './naive-search.ts';
 import { Visibility } from '../../src/query/visibility.ts';
 import { readNoDuplicates } from './no-duplicates.ts';
 import { SegmentCache } from '../../src/store/segments/segment-cache.ts';
-import { getStartUpperBound } from '../../src/query/time-range.ts';
+import { getStartUpperBound } from '../../src/query/time/time-range.ts';
 
 type ViewPlatform = Pick<ReadView, 'clock' | 'codec' | 'executor'>;
 

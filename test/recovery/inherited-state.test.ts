@@ -12,7 +12,7 @@ import { restoreBackup, type RestoreOptions } from '../../src/recovery/restore-b
 import { listSkippedFiles } from '../../src/common/archive-faults.ts';
 import { listFaults } from '../../src/common/gaps.ts';
 import { everySpan } from '../../src/query/language/query.ts';
-import { allTime } from '../../src/query/time-range.ts';
+import { allTime } from '../../src/query/time/time-range.ts';
 import {
   minFormatLevelForJournalSnapshots,
   minFormatLevelForTenants,

@@ -4,7 +4,7 @@
  */
 import { expect, test } from 'vitest';
 import { createReadView, type PinnedLog } from '../../src/query/read-view.ts';
-import { allTime } from '../../src/query/time-range.ts';
+import { allTime } from '../../src/query/time/time-range.ts';
 import { Visibility } from '../../src/query/visibility.ts';
 import { asIndex, emptyLog, type LogIndex } from '../../src/raft/types.ts';
 import { UnpurgedBlockTracker } from '../../src/replication/unpurged-blocks.ts';

@@ -8,7 +8,7 @@ import type { TraceLocation } from '../../src/archive/archive-reader.ts';
 import { archivedGap, isPermanentGap } from '../../src/common/gaps.ts';
 import { type Limits, limits } from '../../src/common/limits.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
-import { allTime } from '../../src/query/time-range.ts';
+import { allTime } from '../../src/query/time/time-range.ts';
 import { asIndex, type LogIndex } from '../../src/raft/types.ts';
 import type { SearchPageRequest } from '../../src/service/searches.ts';
 import type { TraceReadResult, TraceStore } from '../../src/service/trace-store.ts';

@@ -4,7 +4,7 @@ import { toParquetKey } from '../../src/archive/file-name.ts';
 import type { ArchiveListener, FileFault } from '../../src/common/archive-faults.ts';
 import { limits } from '../../src/common/limits.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
-import { allTime } from '../../src/query/time-range.ts';
+import { allTime } from '../../src/query/time/time-range.ts';
 import { minFormatLevelForFaultRecords } from '../../src/raft/format-level.ts';
 import { asIndex } from '../../src/raft/types.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';

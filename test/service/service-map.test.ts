@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest';
 import type { MapEdge } from '../../src/common/api-types.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
-import { createStepsWithin } from '../../src/query/scan/time-steps.ts';
-import type { ServiceMapResult } from '../../src/query/analysis/service-map-builder.ts';
+import { createStepsWithin } from '../../src/query/time/time-steps.ts';
+import type { ServiceMapResult } from '../../src/query/service-map/service-map-builder.ts';
 import {
   bytesField,
   type EncodedProtobuf,

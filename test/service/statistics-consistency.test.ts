@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { asNodeId } from '../../src/raft/types.ts';
 import { createOperationGrouping, serviceGrouping } from '../../src/query/statistics/call-rates.ts';
 import { minuteMs } from '../../src/common/units.ts';
-import { createStepsBetween } from '../../src/query/scan/time-steps.ts';
+import { createStepsBetween } from '../../src/query/time/time-steps.ts';
 import { epochMs } from '../sim/platform/clock.ts';
 import { randomExport } from '../store/blocks/random-spans.ts';
 import { computeReferenceRollups } from '../store/blocks/reference-rollups.ts';

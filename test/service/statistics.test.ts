@@ -9,7 +9,7 @@ import type { Mode } from '../../src/raft/types.ts';
 import { serviceGrouping } from '../../src/query/statistics/call-rates.ts';
 import { everySpan } from '../../src/query/language/query.ts';
 import { scanSpans, SpanScan } from '../../src/query/scan/span-scan.ts';
-import { createStepsBetween, createStepsWithin } from '../../src/query/scan/time-steps.ts';
+import { createStepsBetween, createStepsWithin } from '../../src/query/time/time-steps.ts';
 import type { AggregationResult } from '../../src/service/views/consistency.ts';
 import { encodeTestExport } from '../store/export-fixtures.ts';
 import { type ClusterNode, createSingleSpanExport, StoreCluster } from './store-cluster.ts';

@@ -6,7 +6,7 @@ import type { CountAccuracy } from '../../src/common/api-types.ts';
 import { serviceGrouping } from '../../src/query/statistics/call-rates.ts';
 import { minuteMs } from '../../src/common/units.ts';
 import { everySpan, matchName, type SpanCondition } from '../../src/query/language/query.ts';
-import { createStepsWithin, type TimeSteps } from '../../src/query/scan/time-steps.ts';
+import { createStepsWithin, type TimeSteps } from '../../src/query/time/time-steps.ts';
 import type { Consistency } from '../../src/service/views/consistency.ts';
 import type { NodeReadApi } from '../../src/service/trace-store.ts';
 import { type ClientOptions, type ClientTarget, finalCheckClient } from './client.ts';

@@ -1,12 +1,12 @@
 /** Runs a client's count as a long query, with a pause in which trims, purges, packing and crashes can happen. */
 import { limits } from '../../src/common/limits.ts';
 import { KiB } from '../../src/common/units.ts';
-import { AggregatorSink } from '../../src/query/aggregate/aggregator-sink.ts';
-import { toCountBounds } from '../../src/query/aggregate/count-bounds.ts';
+import { AggregatorSink } from '../../src/query/aggregators/aggregator-sink.ts';
+import { toCountBounds } from '../../src/query/count-bounds.ts';
 import { scanMatchingSpans } from '../../src/query/join/scan-matching-spans.ts';
-import { MemoryBudget } from '../../src/query/keys/memory-budget.ts';
+import { MemoryBudget } from '../../src/query/budget/memory-budget.ts';
 import { matchName, type TraceCondition } from '../../src/query/language/query.ts';
-import { toStepGrid } from '../../src/query/scan/step-grid.ts';
+import { toStepGrid } from '../../src/query/time/step-grid.ts';
 import { groupAggregation, type GroupRequest } from '../../src/query/statistics/grouped-spans.ts';
 import type { Consistency } from '../../src/service/views/consistency.ts';
 import type { NodeReadApi } from '../../src/service/trace-store.ts';

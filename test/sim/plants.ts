@@ -936,7 +936,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     id: 'search-ends-too-early',
     name: 'a search treats a block as older than its newest span',
     from: 'rule S4',
-    file: 'src/query/time-range.ts',
+    file: 'src/query/time/time-range.ts',
     find: 'BigInt(max + 2) * nsPerMs',
     replace: 'BigInt(max - 200) * nsPerMs',
     // Statistics select their windows by the same time bounds.
@@ -1092,7 +1092,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     id: 'copies-left-in-rollups',
     name: 'a count from rollups is reported as exact, but its copies are not subtracted',
     from: 'rule S7',
-    file: 'src/query/aggregate/aggregate-rollups.ts',
+    file: 'src/query/rollups/aggregate-rollups.ts',
     find: 'if (distinct.count > 0) this.#aggregator.add(group, step, distinct);',
     replace: 'this.#aggregator.add(group, step, summary);',
     caughtBy: ['Q8'],

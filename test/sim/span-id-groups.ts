@@ -2,7 +2,7 @@
 import type { CountAccuracy } from '../../src/common/api-types.ts';
 import { minuteMs } from '../../src/common/units.ts';
 import { everySpan } from '../../src/query/language/query.ts';
-import { createSingleStep } from '../../src/query/scan/time-steps.ts';
+import { createSingleStep } from '../../src/query/time/time-steps.ts';
 import type { Consistency } from '../../src/service/views/consistency.ts';
 import type { NodeReadApi } from '../../src/service/trace-store.ts';
 import { isSampled } from './count-accuracy.ts';

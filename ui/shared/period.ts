@@ -40,7 +40,7 @@ export function parseDurationMs(durationText: string): number | null {
 /**
  * Returns a relative start time, rounded to a whole minute so that counts and trace lists cover the same spans. The
  * node resolves it against its own clock. Periods with hourly steps are rounded to a whole hour
- * (src/query/scan/time-steps.ts).
+ * (src/query/time/time-steps.ts).
  */
 export function toAlignedRelativeTime(durationText: string): string {
   return `now-${durationText}/${(parseDurationMs(durationText) ?? 0) >= unitMs.d ? 'h' : 'm'}`;

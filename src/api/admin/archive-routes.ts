@@ -4,7 +4,7 @@
  */
 import type { FastifyInstance } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
-import { maxTimestampNs } from '../../query/time-range.ts';
+import { maxTimestampNs } from '../../query/time/time-range.ts';
 import type { StatusOptions } from '../api-options.ts';
 import { resolveAggregationRange } from '../parameters/time-range.ts';
 import { createRouter } from '../v1/route.ts';

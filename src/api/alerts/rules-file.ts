@@ -9,7 +9,7 @@ import { dayMs, minuteMs } from '../../common/units.ts';
 import { parseCount, parseDurationMs, parseUrl } from '../../config/flag-values.ts';
 import { InvalidValue } from '../../config/settings.ts';
 import { sha256Hex } from '../../platform/digest.ts';
-import { toCallSelection } from '../../query/analysis/agent-usage.ts';
+import { toCallSelection } from '../../query/agents/agent-usage.ts';
 import { parseQuery } from '../../query/language/parse-query.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
 import {

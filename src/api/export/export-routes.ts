@@ -5,7 +5,7 @@ import { limits } from '../../common/limits.ts';
 import { Semaphore } from '../../platform/semaphore.ts';
 import { describeColumn, selectKeyColumns } from '../../query/export/column-reader.ts';
 import { TableEncoder } from '../../query/export/table-encoder.ts';
-import { maxTimestampNs } from '../../query/time-range.ts';
+import { maxTimestampNs } from '../../query/time/time-range.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { noPrices } from '../prices/prices.ts';
 import { type AmountSelection, listAmountOperands, listOrphanWarnings } from '../report/orphan-warnings.ts';

@@ -7,12 +7,12 @@ import { othersLabel, toKeyLabel, toRowLabels } from '../../common/aggregate-tab
 import { formatMeasure } from '../../common/measures.ts';
 import { nsPerMs } from '../../common/units.ts';
 import type { TableColumn, TableEncoder, TableRow } from '../../query/export/table-encoder.ts';
-import { allKeys, type KeyPartition, splitPartition } from '../../query/keys/key-partition.ts';
-import { widenQuery } from '../../query/measure/amount-conditions.ts';
-import type { MeasureRequest } from '../../query/measure/group-ranking.ts';
+import { allKeys, type KeyPartition, splitPartition } from '../../query/budget/key-partition.ts';
+import { widenQuery } from '../../query/measure/amounts/amount-conditions.ts';
+import type { MeasureRequest } from '../../query/measure/report/group-ranking.ts';
 import { createMeasureGrid } from '../../query/measure/measure-plan.ts';
-import { findGridStep, getStepRange, getStepStartNs } from '../../query/scan/step-grid.ts';
-import type { TimeRangeNs } from '../../query/time-range.ts';
+import { findGridStep, getStepRange, getStepStartNs } from '../../query/time/step-grid.ts';
+import type { TimeRangeNs } from '../../query/time/time-range.ts';
 import { type MeasuredSpans, measurePartition } from '../../service/measure-spans.ts';
 import type { Consistency } from '../../service/views/consistency.ts';
 import { chartStepBounds } from '../parameters/measure-steps.ts';

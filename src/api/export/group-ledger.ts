@@ -3,9 +3,9 @@ import { describeGroupOverlap, othersLabel, overlapWarning } from '../../common/
 import { formatCount, pluralize } from '../../common/format.ts';
 import { formatMeasure } from '../../common/measures.ts';
 import { sumCounts } from '../../query/counts.ts';
-import type { KeyPartition } from '../../query/keys/key-partition.ts';
+import type { KeyPartition } from '../../query/budget/key-partition.ts';
 import { caveats } from '../../query/measure/caveats.ts';
-import type { MeasureRequest } from '../../query/measure/group-ranking.ts';
+import type { MeasureRequest } from '../../query/measure/report/group-ranking.ts';
 import type { MeasuredSpans } from '../../service/measure-spans.ts';
 import { describeAbsentName } from '../report/aggregate-report.ts';
 

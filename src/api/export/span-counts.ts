@@ -2,8 +2,8 @@
 import type { Gap } from '../../common/gaps.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
 import { createMeasureGrid } from '../../query/measure/measure-plan.ts';
-import { getStepRange } from '../../query/scan/step-grid.ts';
-import type { TimeRangeNs } from '../../query/time-range.ts';
+import { getStepRange } from '../../query/time/step-grid.ts';
+import type { TimeRangeNs } from '../../query/time/time-range.ts';
 import { measureSpans } from '../../service/measure-spans.ts';
 import type { Consistency } from '../../service/views/consistency.ts';
 import { resolveMeasureSteps } from '../parameters/measure-steps.ts';

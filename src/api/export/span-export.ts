@@ -16,7 +16,7 @@ import { createOtlpEncoding } from '../../query/export/otlp-encoding.ts';
 import { createRowEncoding } from '../../query/export/row-encoding.ts';
 import { type ExportedSpan, getKeyStartNs, readSpanPage, type SpanPage } from '../../query/export/span-page.ts';
 import type { TableEncoder } from '../../query/export/table-encoder.ts';
-import { intersectTimeRanges, type TimeRangeNs } from '../../query/time-range.ts';
+import { intersectTimeRanges, type TimeRangeNs } from '../../query/time/time-range.ts';
 import { describeAbsentName } from '../report/aggregate-report.ts';
 import type { ExportPart, RunQuery } from './export-part.ts';
 import { type CountedQuery, countSpans, type Slice } from './span-counts.ts';

@@ -9,10 +9,10 @@ import { everySpan, type SpanCondition, type TraceCondition } from '../../query/
 import { spanKinds } from '../../query/language/keywords.ts';
 import { decodeStoredSpan } from '../../query/traceql/span-decoder.ts';
 import type { RankedSummary } from '../../query/search/search.ts';
-import { computeSpanKey } from '../../query/scan/block-spans.ts';
-import type { TimeRangeNs } from '../../query/time-range.ts';
+import { computeSpanKey } from '../../query/spans/block-spans.ts';
+import type { TimeRangeNs } from '../../query/time/time-range.ts';
 import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
-import type { SpanSlice } from '../../query/scan/span-slice.ts';
+import type { SpanSlice } from '../../query/spans/span-slice.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import { searchUnpaged, type UnpagedSearchResult } from '../query/unpaged-search.ts';
 import { buildServiceCondition } from './service-names.ts';

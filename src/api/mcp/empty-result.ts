@@ -5,12 +5,12 @@
 import { isPermanentGap } from '../../common/gaps.ts';
 import { findNearestName } from '../../common/nearest-name.ts';
 import { hourMs } from '../../common/units.ts';
-import { allCalls } from '../../query/analysis/agent-usage.ts';
+import { allCalls } from '../../query/agents/agent-usage.ts';
 import { type AgentKeyword, findAgentKeyword } from '../../query/language/agent-keywords.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import type { Query, SpanCondition, TraceCondition } from '../../query/language/query.ts';
 import { serviceGrouping } from '../../query/statistics/call-rates.ts';
-import { createSingleStep } from '../../query/scan/time-steps.ts';
+import { createSingleStep } from '../../query/time/time-steps.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import { describeLookback } from './lookback.ts';
 import { quoteName } from './outline.ts';

@@ -2,8 +2,8 @@
 import { formatDollars, formatDuration, pluralize } from '../../common/format.ts';
 import type { ModelUsage } from '../../common/api-types.ts';
 import type { TokenCounts } from '../../otlp/agents/call.ts';
-import type { UsageKey } from '../../query/analysis/agent-usage.ts';
-import { mergeUsage } from '../../query/analysis/usage-accumulator.ts';
+import type { UsageKey } from '../../query/agents/agent-usage.ts';
+import { mergeUsage } from '../../query/agents/usage-accumulator.ts';
 import { quoteName } from './outline.ts';
 
 /** Returns one line per value of `groupKey`. Tools are sorted by failures, and other values by their total tokens. */

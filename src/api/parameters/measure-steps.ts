@@ -9,8 +9,8 @@ import {
 import { toWallMs } from '../../common/time-zone.ts';
 import { dayMs, hourMs, minuteMs, nsPerMs } from '../../common/units.ts';
 import { createMeasureGrid, type MeasureQuery, type ZonedSteps } from '../../query/measure/measure-plan.ts';
-import { listStepStartsMs } from '../../query/scan/step-grid.ts';
-import type { TimeRangeNs } from '../../query/time-range.ts';
+import { listStepStartsMs } from '../../query/time/step-grid.ts';
+import type { TimeRangeNs } from '../../query/time/time-range.ts';
 import { maxSteps, parseStepLength } from './time-range.ts';
 
 /** A number is a length in milliseconds. */

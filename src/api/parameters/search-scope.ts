@@ -4,7 +4,7 @@ import { narrowQuery, buildDurationCondition } from '../../query/language/query-
 import type { Query } from '../../query/language/query.ts';
 import type { SearchPageRequest } from '../../service/searches.ts';
 import { resolveRange } from './time-range.ts';
-import { maxTimestampNs } from '../../query/time-range.ts';
+import { maxTimestampNs } from '../../query/time/time-range.ts';
 
 interface SearchParameters {
   readonly q: Query;

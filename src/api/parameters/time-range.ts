@@ -7,9 +7,9 @@ import {
   type TimeSteps,
   chooseDefaultStepMs,
   createDefaultSteps,
-} from '../../query/scan/time-steps.ts';
+} from '../../query/time/time-steps.ts';
 import { hourMs, minuteMs, nsPerMs } from '../../common/units.ts';
-import { type TimeRangeMs, type TimeRangeNs, maxTimestampNs } from '../../query/time-range.ts';
+import { type TimeRangeMs, type TimeRangeNs, maxTimestampNs } from '../../query/time/time-range.ts';
 
 /** Nanoseconds since the Unix epoch, with `fromNs < toNs`. */
 export type RequestedRange = TimeRangeNs;

@@ -4,7 +4,7 @@
 import type { FastifyInstance } from 'fastify';
 import { summarizeDurations } from '../../common/duration-histogram.ts';
 import type { OperationBaseline } from '../../common/api-types.ts';
-import type { TimeRangeMs } from '../../query/time-range.ts';
+import type { TimeRangeMs } from '../../query/time/time-range.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { setReadHeaders } from './freshness.ts';
 import { type RequestedRange, resolveRange } from '../parameters/time-range.ts';

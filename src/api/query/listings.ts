@@ -8,7 +8,7 @@ import { limits } from '../../common/limits.ts';
 import { dayMs, hourMs, nsPerMs } from '../../common/units.ts';
 import { isIpAddress } from '../../otlp/address-keys.ts';
 import type { Clock } from '../../platform/clock.ts';
-import { mergeByKey } from '../../query/aggregate/merge.ts';
+import { mergeByKey } from '../../query/merge.ts';
 import { type SpanCondition, matchName, matchAttribute } from '../../query/language/query.ts';
 import { search } from '../../query/search/search.ts';
 import {
@@ -18,7 +18,7 @@ import {
   type CallSeries,
   type Grouping,
 } from '../../query/statistics/call-rates.ts';
-import { createSingleStep } from '../../query/scan/time-steps.ts';
+import { createSingleStep } from '../../query/time/time-steps.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import { type CoverageFields, findCoverageGaps } from './gap-responses.ts';
 

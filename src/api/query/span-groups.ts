@@ -4,7 +4,7 @@
  */
 import { summarizeDurations } from '../../common/duration-histogram.ts';
 import type { GroupStatistics, GroupsResponse } from '../../common/api-types.ts';
-import { needsWholeSpans } from '../../query/aggregate/group-values.ts';
+import { needsWholeSpans } from '../../query/values/group-values.ts';
 import { computeMaxSeries } from '../../query/counts.ts';
 import { narrowQuery, buildDurationCondition } from '../../query/language/query-rewrites.ts';
 import { formatGroupQuery } from '../../query/language/group-query.ts';

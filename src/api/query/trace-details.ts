@@ -5,7 +5,7 @@
 import { MatchingSpanCollector, type SpanOrder } from '../../query/search/matching-spans.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
 import { TraceColumnCollector } from '../../query/search/trace-columns.ts';
-import { TurnCollector } from '../../query/analysis/trace-turns.ts';
+import { TurnCollector } from '../../query/agents/trace-turns.ts';
 import type { SearchPageRequest } from '../../service/searches.ts';
 import type { PriceList } from '../prices/prices.ts';
 import type { QueryParameters } from '../v1/route.ts';

@@ -5,8 +5,8 @@
 import type { FastifyInstance } from 'fastify';
 import { badRequest } from '../../common/errors.ts';
 import type { UsageResponse } from '../../common/api-types.ts';
-import { toCallSelection } from '../../query/analysis/agent-usage.ts';
-import { UsageSourceCollector } from '../../query/analysis/usage-sources.ts';
+import { toCallSelection } from '../../query/agents/agent-usage.ts';
+import { UsageSourceCollector } from '../../query/agents/usage-sources.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { noPrices } from '../prices/prices.ts';
 import { setReadHeaders } from './freshness.ts';

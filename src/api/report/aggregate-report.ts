@@ -2,7 +2,7 @@
 import type { AggregateResponse } from '../../common/aggregate-response.ts';
 import { describeGroupOverlap } from '../../common/aggregate-table.ts';
 import { hasGap } from '../../common/gaps.ts';
-import type { MeasureRequest } from '../../query/measure/group-ranking.ts';
+import type { MeasureRequest } from '../../query/measure/report/group-ranking.ts';
 import { measureSpans } from '../../service/measure-spans.ts';
 import type { AggregationResult, Consistency } from '../../service/views/consistency.ts';
 import { listAmountOperands, listOrphanWarnings, type ReportReads } from './orphan-warnings.ts';

@@ -16,8 +16,8 @@ import {
   type Orphans,
   toOriginCondition,
   uncheckedOrphans,
-} from '../../query/measure/orphan-records.ts';
-import type { TimeRangeNs } from '../../query/time-range.ts';
+} from '../../query/measure/amounts/orphan-records.ts';
+import type { TimeRangeNs } from '../../query/time/time-range.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import type { Consistency } from '../../service/views/consistency.ts';
 import { isStaleSnapshotError } from '../../service/views/long-query.ts';

@@ -13,8 +13,8 @@ import { hourMs, minuteMs, nsPerMs } from '../../common/units.ts';
 import { computeMaxSeries } from '../../query/counts.ts';
 import { buildDurationCondition, narrowQuery } from '../../query/language/query-rewrites.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
-import type { MeasureRequest } from '../../query/measure/group-ranking.ts';
-import { maxTimestampNs, type TimeRangeNs } from '../../query/time-range.ts';
+import type { MeasureRequest } from '../../query/measure/report/group-ranking.ts';
+import { maxTimestampNs, type TimeRangeNs } from '../../query/time/time-range.ts';
 import {
   chartStepBounds,
   type RequestedStep,

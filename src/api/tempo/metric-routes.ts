@@ -5,7 +5,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { nsPerHour, nsPerMinute, nsPerMs, nsPerSecond } from '../../common/units.ts';
-import { mergeProgress } from '../../query/aggregate/merge.ts';
+import { mergeProgress } from '../../query/merge.ts';
 import { calculateSeries } from '../../query/traceql/calculate-series.ts';
 import { compareSpans } from '../../query/traceql/compare.ts';
 import type { SearchProgress } from '../../query/traceql/find-traces.ts';

@@ -2,7 +2,7 @@
 import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { nsPerHour, nsPerMs, nsPerSecond } from '../../common/units.ts';
-import { allTime, type TimeRangeNs } from '../../query/time-range.ts';
+import { allTime, type TimeRangeNs } from '../../query/time/time-range.ts';
 import { parseTraceql } from '../../query/traceql/parse.ts';
 import type { TraceqlQuery } from '../../query/traceql/ast.ts';
 import { parseTraceqlDuration, TraceqlError, unquoteString } from '../../query/traceql/lexer.ts';

@@ -1,6 +1,6 @@
 /** Reports that a search timed out before it covered the whole time range. */
 import { QuorateError } from '../../common/errors.ts';
-import type { TimeRangeNs } from '../../query/time-range.ts';
+import type { TimeRangeNs } from '../../query/time/time-range.ts';
 import type { SearchProgress } from '../../query/traceql/find-traces.ts';
 import { type HeaderSink, markNotSearched } from '../query/gap-responses.ts';
 

@@ -2,7 +2,7 @@
 import { z } from 'zod';
 import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import { usageKeys } from '../../query/analysis/agent-usage.ts';
+import { usageKeys } from '../../query/agents/agent-usage.ts';
 import { asIndex } from '../../raft/types.ts';
 import type { PageCursor } from '../../service/lookup.ts';
 import {

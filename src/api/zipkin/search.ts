@@ -7,7 +7,7 @@ import { dayMs, nsPerMs, nsPerUs } from '../../common/units.ts';
 import { statusCode } from '../../otlp/constants.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { everySpan, type SpanCondition, type StringTest, type TraceCondition } from '../../query/language/query.ts';
-import type { TimeRangeNs } from '../../query/time-range.ts';
+import type { TimeRangeNs } from '../../query/time/time-range.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import { withSpanPredicate } from '../jaeger/search.ts';
 import { searchUnpaged, type UnpagedSearchResult } from '../query/unpaged-search.ts';

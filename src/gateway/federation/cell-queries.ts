@@ -10,7 +10,7 @@ import { queryTimeout } from '../../api/v1/fields.ts';
 import type { Route } from '../../api/v1/route.ts';
 import { routes } from '../../api/v1/routes.ts';
 import type { Clock } from '../../platform/clock.ts';
-import type { ScanProgress } from '../../query/progress.ts';
+import type { ScanProgress } from '../../query/budget/progress.ts';
 import type { LongQuery } from '../../service/views/long-query.ts';
 import type { MemberResponse } from '../member.ts';
 

@@ -15,7 +15,7 @@ import { toError, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { PermitOwner, Semaphore } from '../../platform/semaphore.ts';
-import type { TimeRangeNs } from '../../query/time-range.ts';
+import type { TimeRangeNs } from '../../query/time/time-range.ts';
 import { asIndex, type Mode } from '../../raft/types.ts';
 import type { Consistency, Freshness } from '../../service/views/consistency.ts';
 import { isStaleSnapshotError } from '../../service/views/long-query.ts';

@@ -49,7 +49,7 @@ import type { SpanCondition, TraceCondition } from '../../query/language/query.t
 import { includePlaceholderSpans, toRecordCondition } from '../../query/language/record-condition.ts';
 import { splitByTraceIds } from '../../query/language/trace-id-conditions.ts';
 import { sumCounts } from '../../query/counts.ts';
-import { toRecordTimeRange, maxTimestampNs } from '../../query/time-range.ts';
+import { toRecordTimeRange, maxTimestampNs } from '../../query/time/time-range.ts';
 import { getUpstreamCredentials } from '../credentials.ts';
 import { CellAdmin, type CellDirectory, createCellsError, formatCells, toCellFailure } from './cell-admin.ts';
 import { createDeletionCursorCache } from './cell-tombstones.ts';

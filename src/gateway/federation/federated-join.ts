@@ -11,7 +11,7 @@ import { type Gap, selectGaps } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { nsPerHour, nsPerMs } from '../../common/units.ts';
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
-import { mergeProgress } from '../../query/aggregate/merge.ts';
+import { mergeProgress } from '../../query/merge.ts';
 import type {
   FindEnd,
   FindRequest,
@@ -23,10 +23,10 @@ import type {
 import { listTraceIds } from '../../query/join/trace-table.ts';
 import { everySpan } from '../../query/language/query.ts';
 import type { ReadView } from '../../query/read-view.ts';
-import { type SpanSlice, visitEachSpan } from '../../query/scan/span-slice.ts';
-import { extractFromMessages } from '../../query/scan/trace-spans.ts';
+import { type SpanSlice, visitEachSpan } from '../../query/spans/span-slice.ts';
+import { extractFromMessages } from '../../query/spans/trace-spans.ts';
 import type { TraceIdSet } from '../../query/tasks/trace-id-set.ts';
-import { allTime, type TimeRangeNs } from '../../query/time-range.ts';
+import { allTime, type TimeRangeNs } from '../../query/time/time-range.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
 import { formatCondition, isExpressible, toQueryLanguageCondition } from './cell-conditions.ts';
 import { getAppliedIndex, retryWhileBehind } from './cell-lag.ts';

@@ -9,7 +9,7 @@ import type { CountSpans, MetricRequest } from '../../api/tempo/span-counts.ts';
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { nsPerSecond } from '../../common/units.ts';
-import { mergeProgress } from '../../query/aggregate/merge.ts';
+import { mergeProgress } from '../../query/merge.ts';
 import {
   getGridTimeRange,
   measureTraces,

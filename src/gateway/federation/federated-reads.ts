@@ -8,7 +8,7 @@ import type { ReadAccess, ServiceSet } from '../../otlp/services.ts';
 import { mergeTrace } from '../../otlp/trace-merge.ts';
 import type { Executor } from '../../platform/executor.ts';
 import { Semaphore } from '../../platform/semaphore.ts';
-import { MemoryBudget } from '../../query/keys/memory-budget.ts';
+import { MemoryBudget } from '../../query/budget/memory-budget.ts';
 import { Visibility } from '../../query/visibility.ts';
 import { asIndex } from '../../raft/types.ts';
 import { type Consistency, withFreshness } from '../../service/views/consistency.ts';

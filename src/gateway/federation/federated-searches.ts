@@ -14,22 +14,22 @@ import { limits } from '../../common/limits.ts';
 import type { Codec } from '../../platform/codec.ts';
 import type { Executor } from '../../platform/executor.ts';
 import type { Semaphore } from '../../platform/semaphore.ts';
-import type { MemoryBudget } from '../../query/keys/memory-budget.ts';
-import type { AgentUsage, UsageRequest } from '../../query/analysis/agent-usage.ts';
+import type { MemoryBudget } from '../../query/budget/memory-budget.ts';
+import type { AgentUsage, UsageRequest } from '../../query/agents/agent-usage.ts';
 import {
   type TraceComparison,
   type TraceComparisonRequest,
   compareTraces,
-} from '../../query/analysis/compare-traces.ts';
+} from '../../query/compare/compare-traces.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import { everySpan, type SpanCondition } from '../../query/language/query.ts';
 import { toRecordCondition } from '../../query/language/record-condition.ts';
 import { createReadView, type TraceIdPage } from '../../query/read-view.ts';
-import type { SpanSlice } from '../../query/scan/span-slice.ts';
+import type { SpanSlice } from '../../query/spans/span-slice.ts';
 import { PartialTraceFilter } from '../../query/search/partial-traces.ts';
 import { type RankedSummary, search, type SearchOptions } from '../../query/search/search.ts';
 import { sampleTraces, type TraceSample } from '../../query/search/trace-sample.ts';
-import type { TimeRangeNs } from '../../query/time-range.ts';
+import type { TimeRangeNs } from '../../query/time/time-range.ts';
 import type { Visibility } from '../../query/visibility.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
 import { createArchiveUnreadableError, requireArchiveHeader } from '../../service/archive/archive-lookup.ts';

@@ -15,8 +15,12 @@ import { groupAggregation, type SpanGroupsResult } from '../../query/statistics/
 import { type ConditionList, mergeConditions } from '../../query/statistics/suggestions.ts';
 import { histogramAggregation, type HistogramResult } from '../../query/statistics/span-histogram.ts';
 import { baselineAggregation, type BaselinesResult } from '../../query/statistics/baselines.ts';
-import { CallGraphSum, mergeCallGraphs, estimateColocationProbability } from '../../query/analysis/call-graph-merge.ts';
-import { CallGraphBuilder, type SampledCallGraph } from '../../query/analysis/call-graph.ts';
+import {
+  CallGraphSum,
+  mergeCallGraphs,
+  estimateColocationProbability,
+} from '../../query/service-map/call-graph-merge.ts';
+import { CallGraphBuilder, type SampledCallGraph } from '../../query/service-map/call-graph.ts';
 import { sumCounts } from '../../query/counts.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import { formatGroupKey, selectKeyRecords } from '../../query/language/group-key.ts';
@@ -26,8 +30,8 @@ import {
   createStepsWithin,
   type TimeSteps,
   createDefaultSteps,
-} from '../../query/scan/time-steps.ts';
-import { type TimeRangeMs, type TimeRangeNs, toTimeRangeNs } from '../../query/time-range.ts';
+} from '../../query/time/time-steps.ts';
+import { type TimeRangeMs, type TimeRangeNs, toTimeRangeNs } from '../../query/time/time-range.ts';
 import type { Consistency, AggregationResult } from '../../service/views/consistency.ts';
 import { readServiceMap } from '../../service/service-map.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';

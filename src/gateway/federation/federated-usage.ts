@@ -11,20 +11,20 @@ import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { nsPerMs } from '../../common/units.ts';
 import type { BilledCall } from '../../otlp/agents/model-calls.ts';
-import { mergeProgress } from '../../query/aggregate/merge.ts';
+import { mergeProgress } from '../../query/merge.ts';
 import {
   type AgentUsage,
   computeAgentUsage,
   type UsageRequest,
   ModelCallCounter,
-} from '../../query/analysis/agent-usage.ts';
-import type { CallCostEstimator } from '../../query/analysis/trace-calls.ts';
-import { UsageAccumulator } from '../../query/analysis/usage-accumulator.ts';
+} from '../../query/agents/agent-usage.ts';
+import type { CallCostEstimator } from '../../query/agents/trace-calls.ts';
+import { UsageAccumulator } from '../../query/agents/usage-accumulator.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
 import type { ReadView, TraceFinder } from '../../query/read-view.ts';
-import { OpenBlockCache } from '../../query/scan/block-cache.ts';
-import { readTraceSpans } from '../../query/scan/trace-spans.ts';
+import { OpenBlockCache } from '../../query/spans/block-cache.ts';
+import { readTraceSpans } from '../../query/spans/trace-spans.ts';
 import type { SearchOptions } from '../../query/search/search.ts';
 import type { Consistency, Freshness } from '../../service/views/consistency.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';

@@ -4,24 +4,24 @@
  */
 import { limits } from '../../common/limits.ts';
 import { minuteMs, nsPerMs } from '../../common/units.ts';
-import { CallGraphSum, markEstimate } from '../../query/analysis/call-graph-merge.ts';
+import { CallGraphSum, markEstimate } from '../../query/service-map/call-graph-merge.ts';
 import {
   type BackendCalls,
   CallGraphBuilder,
   type JoinedCalls,
   scaleCallMetrics,
-} from '../../query/analysis/call-graph.ts';
+} from '../../query/service-map/call-graph.ts';
 import {
   buildDependencyCondition,
   findDependencies,
   hasExactBackends,
   type MapDependency,
-} from '../../query/analysis/service-map-builder.ts';
-import type { SpanSlice } from '../../query/scan/span-slice.ts';
-import { getStepRange, toStepGrid } from '../../query/scan/step-grid.ts';
-import type { TimeSteps } from '../../query/scan/time-steps.ts';
+} from '../../query/service-map/service-map-builder.ts';
+import type { SpanSlice } from '../../query/spans/span-slice.ts';
+import { getStepRange, toStepGrid } from '../../query/time/step-grid.ts';
+import type { TimeSteps } from '../../query/time/time-steps.ts';
 import { search, type SearchOptions } from '../../query/search/search.ts';
-import { intersectTimeRanges, type TimeRangeNs } from '../../query/time-range.ts';
+import { intersectTimeRanges, type TimeRangeNs } from '../../query/time/time-range.ts';
 import type { CompletedDependencies } from '../../service/service-map.ts';
 import type { Consistency } from '../../service/views/consistency.ts';
 import type { FederatedSearchService } from './federated-searches.ts';

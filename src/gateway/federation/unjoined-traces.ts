@@ -8,7 +8,7 @@ import { limits } from '../../common/limits.ts';
 import type { HistogramResult } from '../../query/statistics/span-histogram.ts';
 import { everySpan, type SpanCondition } from '../../query/language/query.ts';
 import { hasAttribute, toRecordCondition } from '../../query/language/record-condition.ts';
-import { type TimeRangeNs, toRecordTimeRange } from '../../query/time-range.ts';
+import { type TimeRangeNs, toRecordTimeRange } from '../../query/time/time-range.ts';
 import type { Consistency, Freshness } from '../../service/views/consistency.ts';
 import { formatCondition, isExpressible, toQueryLanguageCondition } from './cell-conditions.ts';
 import { canDuplicatesChangeMatches } from './duplicate-spans.ts';

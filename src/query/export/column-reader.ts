@@ -5,12 +5,12 @@ import { hasArrayOfMaps, listMapNames } from '../../otlp/map-entries.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import { readSpanStatusMessage } from '../../otlp/status-message.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
-import { AttributeReader, type NestedOwner, type OwnerValues, type Scalar } from '../aggregate/attribute-reader.ts';
-import { createGroupValueReader, type GroupValueReader } from '../aggregate/group-values.ts';
+import { AttributeReader, type NestedOwner, type OwnerValues, type Scalar } from '../values/attribute-reader.ts';
+import { createGroupValueReader, type GroupValueReader } from '../values/group-values.ts';
 import { decodeUtf8 } from '../filter/string-predicates.ts';
 import type { RootValues } from '../join/root-values.ts';
 import { getLastFallback, getRootKey, type GroupKey, listKeyAttributes, parseGroupKey } from '../language/group-key.ts';
-import { MapArrayFinder } from '../measure/map-arrays.ts';
+import { MapArrayFinder } from '../measure/amounts/map-arrays.ts';
 import type { TableColumn } from './table-encoder.ts';
 
 export type Span = readonly [scope: BlockScope, bytes: Buffer, fields: SpanFields];

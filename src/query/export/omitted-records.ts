@@ -9,7 +9,7 @@ import { getJoinSource } from '../join/trace-join.ts';
 import { createRowSink, toTraceIdSet } from '../join/trace-table.ts';
 import { hasAttribute } from '../language/record-condition.ts';
 import type { SearchOptions } from '../search/search.ts';
-import type { TimeRangeNs } from '../time-range.ts';
+import type { TimeRangeNs } from '../time/time-range.ts';
 
 /** Selects every log record. Unlike `everyRecord`, it has a form in the query language, so a gateway can send it. */
 const anyRecord = hasAttribute(placeholderKey);

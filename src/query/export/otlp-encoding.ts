@@ -1,6 +1,6 @@
 /** Encodes each span of an export as it was stored, as one entry of `resource_spans`. */
 import { encodeResourceSpans } from '../../otlp/regroup-spans.ts';
-import { getJoinedRecords } from '../joined-records.ts';
+import { getJoinedRecords } from '../records/joined-records.ts';
 import type { TraceCondition } from '../language/query.ts';
 import type { SpanEncoding } from './span-page.ts';
 

@@ -6,13 +6,13 @@
  * only once, and never beside text that an event has overridden. A number may be an identifier rather than an amount, so
  * a warning names each column in which one is left out.
  */
-import type { OwnerValues } from '../aggregate/attribute-reader.ts';
+import type { OwnerValues } from '../values/attribute-reader.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
 import { foreignRootWarning, RootValues } from '../join/root-values.ts';
 import { getRootKey, parseGroupKey, selectKeyRecords } from '../language/group-key.ts';
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import { combineOperands, type TraceCondition } from '../language/query.ts';
-import { compileAmountTest, listAttributeTests, widenQuery } from '../measure/amount-conditions.ts';
+import { compileAmountTest, listAttributeTests, widenQuery } from '../measure/amounts/amount-conditions.ts';
 import {
   type ColumnValues,
   createColumnReader,

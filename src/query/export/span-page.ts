@@ -8,16 +8,16 @@ import { spanIdBytes, traceIdBytes } from '../../otlp/constants.ts';
 import { readTenant } from '../../otlp/provenance.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
-import { compareStrings } from '../aggregate/merge.ts';
+import { compareStrings } from '../merge.ts';
 import { requireArchiveSupport } from '../archive-support.ts';
 import { decodeServiceName } from '../filter/string-predicates.ts';
 import { type MatchingSpanRequest, scanMatchingSpans } from '../join/scan-matching-spans.ts';
-import { describeSharedSpanId } from '../joined-records.ts';
+import { describeSharedSpanId } from '../records/joined-records.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../language/query-rewrites.ts';
 import { scanDistinctSpans } from '../scan/span-scan.ts';
-import type { SpanVisitor } from '../scan/span-slice.ts';
+import type { SpanVisitor } from '../spans/span-slice.ts';
 import type { SearchOptions } from '../search/search.ts';
-import type { TimeRangeNs } from '../time-range.ts';
+import type { TimeRangeNs } from '../time/time-range.ts';
 import { describeOmittedRecords } from './omitted-records.ts';
 
 export interface EncodedSpan {

@@ -6,7 +6,7 @@ import { formatCsv, resemblesFormula } from '../../common/csv.ts';
 import type { TableFormat } from '../../common/export-stream.ts';
 import { formatZonedIsoTime, fromWallMs, toWallMs } from '../../common/time-zone.ts';
 import { minuteMs } from '../../common/units.ts';
-import type { OwnerValues, Scalar } from '../aggregate/attribute-reader.ts';
+import type { OwnerValues, Scalar } from '../values/attribute-reader.ts';
 
 export interface TableColumn {
   readonly name: string;

@@ -15,7 +15,7 @@ import {
 } from '../../otlp/span-fields.ts';
 import { iterateNestedMessages } from '../../otlp/read-object.ts';
 import { makeTag, WireReader, wireTypes } from '../../otlp/wire.ts';
-import { getJoinedRecords } from '../joined-records.ts';
+import { getJoinedRecords } from '../records/joined-records.ts';
 import type { ValueTest } from '../language/query.ts';
 import { type AttributeList, findEntries, relateKey } from './attribute-name.ts';
 import { hasBytesAt } from './string-predicates.ts';

@@ -13,7 +13,7 @@ import {
   type ResidualPredicate,
 } from './condition-kinds.ts';
 import { compileJoinedMatcher, dependsOnRecordOrigins } from './joined-matcher.ts';
-import { getJoinedRecords } from '../joined-records.ts';
+import { getJoinedRecords } from '../records/joined-records.ts';
 import { type LeafCondition, listConjuncts, type SpanCondition } from '../language/query.ts';
 import { toContributionCondition } from '../language/record-condition.ts';
 

@@ -5,11 +5,11 @@
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { hourMs, nsPerMs } from '../../common/units.ts';
-import { allKeys, splitPartition } from '../keys/key-partition.ts';
+import { allKeys, splitPartition } from '../budget/key-partition.ts';
 import { everySpan, type SpanCondition, type TraceCondition } from '../language/query.ts';
 import { toRecordCondition } from '../language/record-condition.ts';
 import type { ReadView } from '../read-view.ts';
-import { allTime, intersectTimeRanges, type TimeRangeNs, toRecordTimeRange } from '../time-range.ts';
+import { allTime, intersectTimeRanges, type TimeRangeNs, toRecordTimeRange } from '../time/time-range.ts';
 import type { FindEnd, FindRequest, JoinSource } from './join-source.ts';
 import { TraceBatchWriter } from './trace-ids-task.ts';
 import { TraceTable } from './trace-table.ts';

@@ -1,11 +1,11 @@
 /** The operations of which a join consists. A node runs them on its logs, and a gateway in all of its cells. */
 import type { Gap } from '../../common/gaps.ts';
-import type { KeyPartition } from '../keys/key-partition.ts';
+import type { KeyPartition } from '../budget/key-partition.ts';
 import type { SpanCondition } from '../language/query.ts';
-import type { SpanSlice } from '../scan/span-slice.ts';
+import type { SpanSlice } from '../spans/span-slice.ts';
 import type { SpanBatch } from '../tasks/span-batch.ts';
 import type { TraceIdSet } from '../tasks/trace-id-set.ts';
-import type { TimeRangeNs } from '../time-range.ts';
+import type { TimeRangeNs } from '../time/time-range.ts';
 
 /** A list of traces, in which one can occur more than once. */
 export interface TraceBatch {

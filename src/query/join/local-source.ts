@@ -15,18 +15,18 @@ import { raftLogName } from '../../store/segments/segment-cache.ts';
 import { sumCounts } from '../counts.ts';
 import { splitByTraceIds } from '../language/trace-id-conditions.ts';
 import type { ReadView, ScanWindow } from '../read-view.ts';
-import { OpenBlockCache } from '../scan/block-cache.ts';
+import { OpenBlockCache } from '../spans/block-cache.ts';
 import type { CandidateBlock } from '../scan/candidate-blocks.ts';
-import { listRecordWindows } from '../scan/record-windows.ts';
+import { listRecordWindows } from '../records/record-windows.ts';
 import { runScanLoop } from '../scan/scan-loop.ts';
 import { SpanScan } from '../scan/span-scan.ts';
 import type { ColumnSink } from '../scan/span-sink.ts';
 import type { SpanSink } from '../scan/span-sink.ts';
-import { type StepGrid, toSingleStepGrid } from '../scan/step-grid.ts';
-import { readTraceSpans } from '../scan/trace-spans.ts';
+import { type StepGrid, toSingleStepGrid } from '../time/step-grid.ts';
+import { readTraceSpans } from '../spans/trace-spans.ts';
 import { type SpanBatch, SpanBatchWriter } from '../tasks/span-batch.ts';
 import type { TraceIdSet } from '../tasks/trace-id-set.ts';
-import { allTime, getStartUpperBound } from '../time-range.ts';
+import { allTime, getStartUpperBound } from '../time/time-range.ts';
 import type {
   FindEnd,
   FindRequest,

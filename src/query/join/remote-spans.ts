@@ -4,12 +4,12 @@
  */
 import { toRecordCondition } from '../language/record-condition.ts';
 import type { ReadView } from '../read-view.ts';
-import { computeSpanKey } from '../scan/block-spans.ts';
+import { computeSpanKey } from '../spans/block-spans.ts';
 import type { SpanSelection } from '../scan/span-scan.ts';
-import type { SpanVisitor } from '../scan/span-slice.ts';
+import type { SpanVisitor } from '../spans/span-slice.ts';
 import { type SpanBatch, visitSpanBatch } from '../tasks/span-batch.ts';
 import { findTraceRow } from '../tasks/trace-id-set.ts';
-import { allTime, intersectTimeRanges } from '../time-range.ts';
+import { allTime, intersectTimeRanges } from '../time/time-range.ts';
 import type { RemoteJoinSource } from './join-source.ts';
 import { createRowSink, type TraceTable } from './trace-table.ts';
 

@@ -13,10 +13,10 @@ import {
   type GroupValueReader,
   type RootValueReader,
   type SpanGroupValues,
-} from '../aggregate/group-values.ts';
+} from '../values/group-values.ts';
 import { formatGroupKey, type GroupKey, selectKeyRecords } from '../language/group-key.ts';
 import type { SpanCondition } from '../language/query.ts';
-import { type SpanSlice, type SpanVisitor, visitEachSpan } from '../scan/span-slice.ts';
+import { type SpanSlice, type SpanVisitor, visitEachSpan } from '../spans/span-slice.ts';
 import { findTraceRow } from '../tasks/trace-id-set.ts';
 import { decodeKeyValues } from '../vector/key-values.ts';
 import type { SharedRoots } from '../vector/trace-values.ts';

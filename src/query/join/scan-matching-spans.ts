@@ -1,16 +1,16 @@
 /** Visits the spans that an aggregation measures if its query or its keys depend on other spans of their traces. */
 import { type Gap, mergeGaps } from '../../common/gaps.ts';
 import { nsPerMinute, nsPerSecond } from '../../common/units.ts';
-import { mergeProgress } from '../aggregate/merge.ts';
-import { TraceSpanFeeder } from '../aggregate/trace-span-feeder.ts';
-import { reportOmittedRecords } from '../joined-records.ts';
+import { mergeProgress } from '../merge.ts';
+import { TraceSpanFeeder } from '../aggregators/trace-span-feeder.ts';
+import { reportOmittedRecords } from '../records/joined-records.ts';
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import type { ReadView } from '../read-view.ts';
 import { type ScanEnd, scanSpans, type SpanSelection } from '../scan/span-scan.ts';
 import type { SpanSink } from '../scan/span-sink.ts';
-import { toSingleStepGrid } from '../scan/step-grid.ts';
+import { toSingleStepGrid } from '../time/step-grid.ts';
 import { TraceValueSink } from '../scan/trace-value-sink.ts';
-import { allTime, intersectTimeRanges, type TimeRangeNs } from '../time-range.ts';
+import { allTime, intersectTimeRanges, type TimeRangeNs } from '../time/time-range.ts';
 import { noTraceValue } from '../vector/vector-constants.ts';
 import { visitRemoteSpans } from './remote-spans.ts';
 import type { RootValues } from './root-values.ts';

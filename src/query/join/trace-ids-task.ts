@@ -4,7 +4,7 @@ import type { WaitingJob } from '../../platform/waiting-job.ts';
 import { computeFingerprint } from '../../store/blocks/fingerprint.ts';
 import { FieldBuffer } from '../../store/packs/field-buffer.ts';
 import { concatUnpooled } from '../../store/segments/columns.ts';
-import { allKeys, isInPartition } from '../keys/key-partition.ts';
+import { allKeys, isInPartition } from '../budget/key-partition.ts';
 import { type ColumnParams, defineColumnTask } from '../tasks/column-task.ts';
 import type { PartCollector, PartSelection } from '../tasks/part-collector.ts';
 import type { SharedTraceIds } from '../tasks/trace-id-set.ts';

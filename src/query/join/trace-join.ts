@@ -6,13 +6,13 @@
  * omitted, and reported as a gap.
  */
 import { type Gap, mergeGaps, undecidedGap } from '../../common/gaps.ts';
-import { mergeProgress } from '../aggregate/merge.ts';
+import { mergeProgress } from '../merge.ts';
 import { TraceMatcher } from '../filter/trace-matcher.ts';
 import { getPrimarySpanCondition, negateQuery } from '../language/query-rewrites.ts';
 import type { TraceCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
-import type { SpanSlice } from '../scan/span-slice.ts';
-import { allTime, type TimeRangeNs } from '../time-range.ts';
+import type { SpanSlice } from '../spans/span-slice.ts';
+import { allTime, type TimeRangeNs } from '../time/time-range.ts';
 import { CandidateCollector } from './candidates.ts';
 import type { JoinSource, WholeTrace } from './join-source.ts';
 import { LocalJoinSource, type LocalSourceOptions } from './local-source.ts';

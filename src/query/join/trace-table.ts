@@ -3,9 +3,9 @@
  * reservation in the memory budget also covers the state that the join derives from it.
  */
 import { traceIdBytes } from '../../otlp/constants.ts';
-import { createMemoryBusyError, type MemoryReservation, type QueryMemory } from '../keys/memory-budget.ts';
+import { createMemoryBusyError, type MemoryReservation, type QueryMemory } from '../budget/memory-budget.ts';
 import { findTraceRow, TraceIdSet } from '../tasks/trace-id-set.ts';
-import { allTime, intersectTimeRanges, type TimeRangeNs } from '../time-range.ts';
+import { allTime, intersectTimeRanges, type TimeRangeNs } from '../time/time-range.ts';
 import type { RowVisitor, TraceBatch, TraceSink } from './join-source.ts';
 
 export const rowsPerYield = 1_024;

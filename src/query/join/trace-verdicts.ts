@@ -8,7 +8,7 @@ import { applyComparison } from '../filter/value-predicates.ts';
 import { everySpan, type SpanCondition, type TraceCondition } from '../language/query.ts';
 import { toRecordCondition } from '../language/record-condition.ts';
 import type { ReadView } from '../read-view.ts';
-import { allTime, type TimeRangeNs } from '../time-range.ts';
+import { allTime, type TimeRangeNs } from '../time/time-range.ts';
 import type { FindRequest, JoinSource, RowVisitor } from './join-source.ts';
 import { createRowSink, roundingErrorNs, type TraceTable } from './trace-table.ts';
 

@@ -13,7 +13,7 @@ import {
 } from '../../otlp/redaction/redaction-stamp.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { foreignRootWarning } from '../join/root-values.ts';
-import { describeSharedSpanId } from '../joined-records.ts';
+import { describeSharedSpanId } from '../records/joined-records.ts';
 import { formatGroupKey, getRootKey, type GroupKey, listKeyAttributes, parseGroupKey } from '../language/group-key.ts';
 
 export const caveats = {

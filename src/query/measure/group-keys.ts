@@ -1,8 +1,8 @@
 /** The keys of an aggregation's groups. The ID of a group is the JSON of its key. */
 import { limits } from '../../common/limits.ts';
-import type { SpanGroupValues } from '../aggregate/group-values.ts';
-import { isInPartition } from '../keys/key-partition.ts';
-import { hashText } from './distinct-sketch.ts';
+import type { SpanGroupValues } from '../values/group-values.ts';
+import { isInPartition } from '../budget/key-partition.ts';
+import { hashText } from '../accumulators/distinct-sketch.ts';
 import type { MeasurePlan } from './measure-plan.ts';
 
 /** Per grouping key: one value, or null if the spans lack the attribute. */

@@ -4,7 +4,13 @@ import { minuteMs } from '../../common/units.ts';
 import { statusCode } from '../../otlp/constants.ts';
 import { statusTag } from '../../otlp/span-fields.ts';
 import { mergeProjections } from '../../store/segments/class-column.ts';
-import { type Aggregator, type Group, needsSpans, type SpanClass, type SpanSummary } from '../aggregate/aggregator.ts';
+import {
+  type Aggregator,
+  type Group,
+  needsSpans,
+  type SpanClass,
+  type SpanSummary,
+} from '../aggregators/aggregator.ts';
 import {
   createGroupValueReader,
   type KeyReader,
@@ -12,7 +18,7 @@ import {
   getLabelValue,
   isLabelIncomplete,
   listGroupScopeKeys,
-} from '../aggregate/group-values.ts';
+} from '../values/group-values.ts';
 import type { MeasurePlan, MeasureQuery } from './measure-plan.ts';
 import type { MeasureTable } from './measure-table.ts';
 

@@ -2,15 +2,15 @@
 import { badRequest } from '../../common/errors.ts';
 import { durationOperand, type SpanMeasure } from '../../common/measures.ts';
 import { hourMs, minuteMs, nsPerMs } from '../../common/units.ts';
-import type { CallCostEstimator } from '../analysis/trace-calls.ts';
-import { allKeys, type KeyPartition } from '../keys/key-partition.ts';
+import type { CallCostEstimator } from '../agents/trace-calls.ts';
+import { allKeys, type KeyPartition } from '../budget/key-partition.ts';
 import { getRootKey, type GroupKey, listKeyAttributes, parseGroupKey } from '../language/group-key.ts';
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import type { TraceCondition } from '../language/query.ts';
-import { type StepGrid, toSingleStepGrid } from '../scan/step-grid.ts';
+import { type StepGrid, toSingleStepGrid } from '../time/step-grid.ts';
 import { type PortableCondition, toPortableCondition } from '../tasks/portable-condition.ts';
-import type { TimeRangeNs } from '../time-range.ts';
-import { listTestedAttributes } from './amount-conditions.ts';
+import type { TimeRangeNs } from '../time/time-range.ts';
+import { listTestedAttributes } from './amounts/amount-conditions.ts';
 
 /** What a table keeps for distinct counts. With `both`, it can discard the values, and still has an estimate. */
 export const distinctStates = ['sketches', 'values', 'both'] as const;

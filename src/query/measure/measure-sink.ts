@@ -1,11 +1,11 @@
 /** Receives the spans of a scan on the main thread, and adds them to a `MeasureTable`. */
-import type { RootValueReader } from '../aggregate/group-values.ts';
-import { allKeys } from '../keys/key-partition.ts';
+import type { RootValueReader } from '../values/group-values.ts';
+import { allKeys } from '../budget/key-partition.ts';
 import { readsSpanId } from '../language/group-key.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { ColumnSink } from '../scan/span-sink.ts';
 import type { SpanSink } from '../scan/span-sink.ts';
-import type { SpanVisitor } from '../scan/span-slice.ts';
+import type { SpanVisitor } from '../spans/span-slice.ts';
 import type { SharedRoots } from '../vector/trace-values.ts';
 import { listPlanKeys, listRootKeys } from './measure-plan.ts';
 import type { MeasureTable, TablePart } from './measure-table.ts';

@@ -13,9 +13,9 @@ import type { DurationHistogram } from '../../common/duration-histogram.ts';
 import { createBugError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { runSync } from '../../platform/executor.ts';
-import type { SpanGroupValues } from '../aggregate/group-values.ts';
-import { allKeys } from '../keys/key-partition.ts';
-import type { MemoryReservation, QueryMemory } from '../keys/memory-budget.ts';
+import type { SpanGroupValues } from '../values/group-values.ts';
+import { allKeys } from '../budget/key-partition.ts';
+import type { MemoryReservation, QueryMemory } from '../budget/memory-budget.ts';
 import { GroupTable, type RowChunk, type TableLayout, type ValueChunk } from '../vector/group-table.ts';
 import { Kernel } from '../vector/kernel.ts';
 import { decodeKeyValues } from '../vector/key-values.ts';
@@ -24,8 +24,8 @@ import { rejected, unresolved } from '../vector/vector-constants.ts';
 import { caveats } from './caveats.ts';
 import { createGroupFilter, type GroupFilter, isOversized, listGroupKeys, measureGroupProduct } from './group-keys.ts';
 import type { MeasurePlan } from './measure-plan.ts';
-import type { Amount } from './number-summary.ts';
-import { objectBytes } from './tally.ts';
+import type { Amount } from '../accumulators/number-summary.ts';
+import { objectBytes } from '../accumulators/tally.ts';
 
 export interface TableOverflow {
   /** `tallies` or `values` took most of the memory. `old-cell`: a cell ignored the request for distinct values or for a ranking. */

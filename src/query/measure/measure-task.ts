@@ -3,7 +3,7 @@ import { statusCode } from '../../otlp/constants.ts';
 import type { WaitingJob } from '../../platform/waiting-job.ts';
 import { createSharedRootReader } from '../join/root-values.ts';
 import { formatGroupKey, getRootKey, type GroupKey, parseGroupKey } from '../language/group-key.ts';
-import type { SpanVisitor } from '../scan/span-slice.ts';
+import type { SpanVisitor } from '../spans/span-slice.ts';
 import { type ColumnParams, defineColumnTask } from '../tasks/column-task.ts';
 import type { PartCollector, PartSelection } from '../tasks/part-collector.ts';
 import { fromPortableCondition } from '../tasks/portable-condition.ts';
@@ -19,7 +19,7 @@ import { toMask, type Verdicts } from '../vector/verdicts.ts';
 import { caveats } from './caveats.ts';
 import { listRootKeys, type MeasurePlan } from './measure-plan.ts';
 import { MeasureTable, type TablePart } from './measure-table.ts';
-import { PairedSpanFinder } from './paired-spans.ts';
+import { PairedSpanFinder } from './amounts/paired-spans.ts';
 import { createKeyDescriber, SpanMeasurer } from './span-measurer.ts';
 
 export interface MeasureParams extends MeasurePlan, ColumnParams {

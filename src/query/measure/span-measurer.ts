@@ -4,14 +4,14 @@
  */
 import { statusCode, traceIdBytes } from '../../otlp/constants.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
-import { createGroupValueReader, type KeyReader, type RootValueReader } from '../aggregate/group-values.ts';
+import { createGroupValueReader, type KeyReader, type RootValueReader } from '../values/group-values.ts';
 import { getRootKey, type GroupKey, parseGroupKey } from '../language/group-key.ts';
 import type { SpanCondition } from '../language/query.ts';
-import type { SpanVisitor } from '../scan/span-slice.ts';
-import { findGridStep } from '../scan/step-grid.ts';
+import type { SpanVisitor } from '../spans/span-slice.ts';
+import { findGridStep } from '../time/step-grid.ts';
 import { fromPortableCondition } from '../tasks/portable-condition.ts';
-import { AmountPairing } from './amount-pairing.ts';
-import { AttributeNumberReader } from './attribute-numbers.ts';
+import { AmountPairing } from './amounts/amount-pairing.ts';
+import { AttributeNumberReader } from '../values/attribute-numbers.ts';
 import { createHashDescriber, toMapArrayCaveat } from './caveats.ts';
 import type { MeasureTable } from './measure-table.ts';
 

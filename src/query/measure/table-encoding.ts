@@ -2,13 +2,13 @@
 import { Packr } from 'msgpackr';
 import { createBugError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import type { SpanGroupValues } from '../aggregate/group-values.ts';
+import type { SpanGroupValues } from '../values/group-values.ts';
 import { sumCounts } from '../counts.ts';
-import { toSingleStepGrid } from '../scan/step-grid.ts';
+import { toSingleStepGrid } from '../time/step-grid.ts';
 import type { GroupTable } from '../vector/group-table.ts';
 import { caveats } from './caveats.ts';
 import { MeasureTable, type TableOverflow } from './measure-table.ts';
-import { objectBytes, tallyBytesPerYield, type TallyState } from './tally.ts';
+import { objectBytes, tallyBytesPerYield, type TallyState } from '../accumulators/tally.ts';
 
 /** Release 1.0.0 neither sends nor reads the optional fields. */
 export interface EncodedMeasureTable {

@@ -4,20 +4,20 @@
  */
 import { nsPerMs } from '../../common/units.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
-import { createGroupValueReader, type SpanGroupValues } from '../aggregate/group-values.ts';
-import { ModelCallCounter, toCallSelection } from '../analysis/agent-usage.ts';
-import type { CallCostEstimator, TraceCall } from '../analysis/trace-calls.ts';
+import { createGroupValueReader, type SpanGroupValues } from '../values/group-values.ts';
+import { ModelCallCounter, toCallSelection } from '../agents/agent-usage.ts';
+import type { CallCostEstimator, TraceCall } from '../agents/trace-calls.ts';
 import type { RootValues } from '../join/root-values.ts';
 import { type JoinEnd, joinTraces } from '../join/trace-join.ts';
-import { reportOmittedRecords } from '../joined-records.ts';
+import { reportOmittedRecords } from '../records/joined-records.ts';
 import { includeRecordedModels, usageReportCondition } from '../language/agent-keywords.ts';
 import { getLastFallback, type GroupKey, maxGroupValueCharacters } from '../language/group-key.ts';
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import type { TraceCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
-import type { SpanSlice } from '../scan/span-slice.ts';
-import { findGridStep } from '../scan/step-grid.ts';
-import { createStepsWithin } from '../scan/time-steps.ts';
+import type { SpanSlice } from '../spans/span-slice.ts';
+import { findGridStep } from '../time/step-grid.ts';
+import { createStepsWithin } from '../time/time-steps.ts';
 import { caveats, createHashDescriber } from './caveats.ts';
 import { costOperand, type MeasureQuery } from './measure-plan.ts';
 import type { MeasureTable } from './measure-table.ts';

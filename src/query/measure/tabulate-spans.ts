@@ -5,9 +5,9 @@
 import { type Gap, mergeGaps } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { MiB, nsPerMs } from '../../common/units.ts';
-import { type Aggregated, aggregateRollups } from '../aggregate/aggregate.ts';
-import { getMaxDuplicates } from '../aggregate/count-bounds.ts';
-import { mergeProgress } from '../aggregate/merge.ts';
+import { type Aggregated, aggregateRollups } from '../aggregators/aggregate.ts';
+import { getMaxDuplicates } from '../count-bounds.ts';
+import { mergeProgress } from '../merge.ts';
 import { requireArchiveSupport } from '../archive-support.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
 import { RootValues } from '../join/root-values.ts';
@@ -17,14 +17,14 @@ import { getPrimarySpanCondition, hasOnlySpanConditions } from '../language/quer
 import { combineOperands, type SpanCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
 import { hasDifferingCopies, mayMatchDifferingCopies } from '../scan/differing-copies.ts';
-import { computeCompleteFromMs } from '../scan/rollups.ts';
+import { computeCompleteFromMs } from '../rollups/rollups.ts';
 import { scanDistinctSpans } from '../scan/span-scan.ts';
-import type { SpanSlice } from '../scan/span-slice.ts';
-import { listStepStartsMs } from '../scan/step-grid.ts';
-import { computeCoveringStepMs, createStepsWithin } from '../scan/time-steps.ts';
+import type { SpanSlice } from '../spans/span-slice.ts';
+import { listStepStartsMs } from '../time/step-grid.ts';
+import { computeCoveringStepMs, createStepsWithin } from '../time/time-steps.ts';
 import type { SearchOptions } from '../search/search.ts';
 import { estimateScanBytes } from '../traceql/metrics.ts';
-import { widenQuery } from './amount-conditions.ts';
+import { widenQuery } from './amounts/amount-conditions.ts';
 import { caveats, createHashDescriber, toOmittedRecordsCaveat } from './caveats.ts';
 import { canMeasureRollups, MeasureAggregator } from './measure-aggregator.ts';
 import {

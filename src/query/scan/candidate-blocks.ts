@@ -6,7 +6,7 @@ import { findFirstEndingAtOrAfter } from '../../store/packs/pack-format.ts';
 import type { Segment } from '../../store/segments/segment.ts';
 import { type Pruner, compilePruner } from '../filter/pruning.ts';
 import type { ScanPlatform, ViewWindow } from '../read-view.ts';
-import { getStartUpperBound, type TimeRangeNs } from '../time-range.ts';
+import { getStartUpperBound, type TimeRangeNs } from '../time/time-range.ts';
 import { everySpan } from '../language/query.ts';
 import { WindowPruner } from './window-pruner.ts';
 

@@ -13,12 +13,12 @@ import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.t
 import { decodeServiceName } from '../filter/string-predicates.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
-import type { TimeRangeNs } from '../time-range.ts';
-import { OpenBlockCache } from './block-cache.ts';
-import { computeSpanKey } from './block-spans.ts';
+import type { TimeRangeNs } from '../time/time-range.ts';
+import { OpenBlockCache } from '../spans/block-cache.ts';
+import { computeSpanKey } from '../spans/block-spans.ts';
 import { SpanScan } from './span-scan.ts';
-import { type SpanSlice, visitEachSpan } from './span-slice.ts';
-import { readTraceSpans } from './trace-spans.ts';
+import { type SpanSlice, visitEachSpan } from '../spans/span-slice.ts';
+import { readTraceSpans } from '../spans/trace-spans.ts';
 
 /** Beyond this many traces, the suspects are assumed to matter. */
 const maxConfirmedTraces = 64;

@@ -4,12 +4,12 @@
  */
 import { limits } from '../../common/limits.ts';
 import type { ReadView } from '../read-view.ts';
-import type { TimeRangeNs } from '../time-range.ts';
-import { type OpenBlock, openBlock } from './block-cache.ts';
-import { type StoredSpan, visitBlockSpans } from './block-spans.ts';
+import type { TimeRangeNs } from '../time/time-range.ts';
+import { type OpenBlock, openBlock } from '../spans/block-cache.ts';
+import { type StoredSpan, visitBlockSpans } from '../spans/block-spans.ts';
 import type { CandidateBlock } from './candidate-blocks.ts';
 import { SpanScan, type SpanSelection } from './span-scan.ts';
-import { copySpan, type SpanSlice } from './span-slice.ts';
+import { copySpan, type SpanSlice } from '../spans/span-slice.ts';
 
 /** The number of blocks that were sampled, and the number that were eligible. */
 export interface Sample {

@@ -1,6 +1,6 @@
 /** The receiving end of a scan. */
 import type { ColumnTask } from '../tasks/column-task.ts';
-import type { SpanVisitor } from './span-slice.ts';
+import type { SpanVisitor } from '../spans/span-slice.ts';
 
 /** A partial result whose steps are relative to `firstStep`. */
 export interface ShiftedOutput<Output> {

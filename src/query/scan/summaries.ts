@@ -3,7 +3,7 @@ import { limits } from '../../common/limits.ts';
 import type { SeriesLabels } from '../../store/blocks/series-labels.ts';
 import type { WindowSummary } from '../../store/index/window-summary.ts';
 import type { ReadView, RollupWindow, ViewWindow } from '../read-view.ts';
-import { getStartUpperBound, type TimeRangeNs } from '../time-range.ts';
+import { getStartUpperBound, type TimeRangeNs } from '../time/time-range.ts';
 import type { CandidateBlock } from './candidate-blocks.ts';
 import { type Sample, sampleBlocks } from './sample.ts';
 

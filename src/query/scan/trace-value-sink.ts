@@ -6,8 +6,8 @@ import { findTraceRow, TraceIdSet } from '../tasks/trace-id-set.ts';
 import type { TraceValues } from '../vector/trace-values.ts';
 import { conflictingTraceValues, listMarker, missingMarker, noTraceValue } from '../vector/vector-constants.ts';
 import type { SpanSink } from './span-sink.ts';
-import type { SpanVisitor } from './span-slice.ts';
-import type { StepGrid } from './step-grid.ts';
+import type { SpanVisitor } from '../spans/span-slice.ts';
+import type { StepGrid } from '../time/step-grid.ts';
 import { type TraceValueRows, type TraceValueSource, traceValuesTask } from './trace-value-task.ts';
 
 const itemsPerYield = 2_048;

@@ -18,7 +18,7 @@ import { Fields, type Part, readSelectedTraces } from '../vector/part.ts';
 import { ignoreScopes } from '../vector/scope-classifier.ts';
 import { compileSelector } from '../vector/selector.ts';
 import { bitwiseOr, no, rejected } from '../vector/vector-constants.ts';
-import type { StepGrid } from './step-grid.ts';
+import type { StepGrid } from '../time/step-grid.ts';
 
 export type TraceValueSource =
   /** An encoded AnyValue, which a record may lack. */

@@ -8,10 +8,10 @@ import { type DurationHistogram, findTailThresholdNs } from '../../common/durati
 import type { Gap } from '../../common/gaps.ts';
 import { scanMatchingSpans } from '../join/scan-matching-spans.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions, narrowQuery } from '../language/query-rewrites.ts';
-import { listRecordWindows } from '../scan/record-windows.ts';
+import { listRecordWindows } from '../records/record-windows.ts';
 import { scanSpans } from '../scan/span-scan.ts';
 import type { ColumnSink, SpanSink } from '../scan/span-sink.ts';
-import { toSingleStepGrid } from '../scan/step-grid.ts';
+import { toSingleStepGrid } from '../time/step-grid.ts';
 import {
   DurationRanking,
   type LongestSpanParams,

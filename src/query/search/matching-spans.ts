@@ -10,8 +10,8 @@ import { compileSpanCondition } from '../filter/span-matcher.ts';
 import { decodeSpanName, decodeServiceName } from '../filter/string-predicates.ts';
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import type { TraceCondition } from '../language/query.ts';
-import { type SpanSlice, visitEachSpan } from '../scan/span-slice.ts';
-import type { TimeRangeNs } from '../time-range.ts';
+import { type SpanSlice, visitEachSpan } from '../spans/span-slice.ts';
+import type { TimeRangeNs } from '../time/time-range.ts';
 import { compileSpanColumns, type SpanColumnReader } from './trace-columns.ts';
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 

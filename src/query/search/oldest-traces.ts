@@ -8,7 +8,7 @@ import { TraceMatcher } from '../filter/trace-matcher.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../language/query-rewrites.ts';
 import type { TraceCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
-import type { TimeRangeNs } from '../time-range.ts';
+import type { TimeRangeNs } from '../time/time-range.ts';
 import type { OrderedTraces } from './longest-traces.ts';
 import { ensureRanked } from './ranking.ts';
 import { findScoredTraces } from './scored-traces.ts';

@@ -7,8 +7,8 @@ import { TraceMatcher } from '../filter/trace-matcher.ts';
 import type { JoinSource } from '../join/join-source.ts';
 import { toMonotoneCondition } from '../join/trace-join.ts';
 import type { TraceCondition } from '../language/query.ts';
-import type { SpanSlice } from '../scan/span-slice.ts';
-import { allTime } from '../time-range.ts';
+import type { SpanSlice } from '../spans/span-slice.ts';
+import { allTime } from '../time/time-range.ts';
 
 export interface ExpirySource extends Pick<JoinSource, 'mayLackSpans'> {
   /** Resolves with a gap if the trace is known to be partly expired. */

@@ -2,7 +2,7 @@
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import { compileSpanCondition } from '../filter/span-matcher.ts';
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
-import { visitEachSpan } from '../scan/span-slice.ts';
+import { visitEachSpan } from '../spans/span-slice.ts';
 import { type RankedSummary, search, type SearchOptions, type SearchRequest, drainSearch } from './search.ts';
 
 export interface ScoredTraces {

@@ -7,7 +7,7 @@ import { getJoinSource } from '../join/trace-join.ts';
 import { TraceTable } from '../join/trace-table.ts';
 import { countProbes, type JoinQuery, measureVerdictBytes, TraceVerdicts } from '../join/trace-verdicts.ts';
 import type { ReadView, TraceIdPage } from '../read-view.ts';
-import { intersectTimeRanges, type TimeRangeNs } from '../time-range.ts';
+import { intersectTimeRanges, type TimeRangeNs } from '../time/time-range.ts';
 
 /** The traces that a search has read so far on its page. */
 export interface SearchEffort {

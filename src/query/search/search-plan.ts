@@ -5,9 +5,9 @@ import type { SpanCondition, TraceCondition } from '../language/query.ts';
 import { toRecordCondition } from '../language/record-condition.ts';
 import { splitByTraceIds } from '../language/trace-id-conditions.ts';
 import type { ReadView } from '../read-view.ts';
-import { listRecordWindows, scanRecordsWithinBudget } from '../scan/record-windows.ts';
+import { listRecordWindows, scanRecordsWithinBudget } from '../records/record-windows.ts';
 import { SpanScan } from '../scan/span-scan.ts';
-import { allTime, type TimeRangeNs, toRecordTimeRange } from '../time-range.ts';
+import { allTime, type TimeRangeNs, toRecordTimeRange } from '../time/time-range.ts';
 import { type DrivingPredicate, ensureRanked, findCheapestPredicate } from './ranking.ts';
 
 export interface SearchPlan {

@@ -27,18 +27,18 @@ import { everyRecord, toRecordCondition, withoutRecordTests } from '../language/
 import type { TraceIdPage, ReadView, RecordFinder, ScanWindow } from '../read-view.ts';
 import { BestFirstQueue, type BoundedItem } from '../scan/best-first-queue.ts';
 import { type CandidateBlock, findHighestBound, findSegment, groupBlocks } from '../scan/candidate-blocks.ts';
-import { OpenBlockCache } from '../scan/block-cache.ts';
-import { listRecordWindows } from '../scan/record-windows.ts';
+import { OpenBlockCache } from '../spans/block-cache.ts';
+import { listRecordWindows } from '../records/record-windows.ts';
 import { type ArchivedSpans, SpanScan } from '../scan/span-scan.ts';
-import { readTraceSpans } from '../scan/trace-spans.ts';
-import type { SpanSlice, SpanVisitor } from '../scan/span-slice.ts';
+import { readTraceSpans } from '../spans/trace-spans.ts';
+import type { SpanSlice, SpanVisitor } from '../spans/span-slice.ts';
 import {
   clampProgress,
   intersectTimeRanges,
   recordSkewNs,
   type TimeRangeNs,
   toRecordTimeRange,
-} from '../time-range.ts';
+} from '../time/time-range.ts';
 import { isImpossibleQuery } from './impossible-query.ts';
 import type { PartialTraceFilter, PartialTraceTest } from './partial-traces.ts';
 import { restoreDrivingPredicate, ensureRanked } from './ranking.ts';

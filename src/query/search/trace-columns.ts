@@ -3,8 +3,8 @@ import type { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { RootValues } from '../join/root-values.ts';
 import { getRootKey, parseGroupKey } from '../language/group-key.ts';
-import { createGroupValueReader, type GroupValueReader } from '../aggregate/group-values.ts';
-import { type SpanSlice, visitEachSpan } from '../scan/span-slice.ts';
+import { createGroupValueReader, type GroupValueReader } from '../values/group-values.ts';
+import { type SpanSlice, visitEachSpan } from '../spans/span-slice.ts';
 
 /** The distinct values of each column, in span order. Columns without values are omitted. */
 export type ValuesByColumn = Readonly<Record<string, readonly string[]>>;

@@ -3,8 +3,8 @@ import { nsPerMs } from '../../common/units.ts';
 import type { TraceCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
 import { computeBitReversedOrder } from '../scan/sample.ts';
-import type { SpanSlice } from '../scan/span-slice.ts';
-import type { TimeRangeNs } from '../time-range.ts';
+import type { SpanSlice } from '../spans/span-slice.ts';
+import type { TimeRangeNs } from '../time/time-range.ts';
 import { search, type SearchOptions, type SearchPosition } from './search.ts';
 import { planSearch } from './search-plan.ts';
 

@@ -11,7 +11,7 @@ import { extendInterval } from '../filter/trace-matcher.ts';
 import { applyComparison } from '../filter/value-predicates.ts';
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import type { SpanCondition, TraceCondition } from '../language/query.ts';
-import type { TimeRangeNs } from '../time-range.ts';
+import type { TimeRangeNs } from '../time/time-range.ts';
 import { ensureRanked } from './ranking.ts';
 
 /** One bit per row, initially clear. */

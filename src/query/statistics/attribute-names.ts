@@ -9,11 +9,11 @@ import type { WindowSummary } from '../../store/index/window-summary.ts';
 import { toDataView } from '../../store/record.ts';
 import { decodeUtf8Range, decodeUtf8 } from '../filter/string-predicates.ts';
 import type { ReadView, RollupWindow } from '../read-view.ts';
-import { computeCompleteFromMs } from '../scan/rollups.ts';
-import { sampleRecordAttributes } from '../scan/record-sample.ts';
+import { computeCompleteFromMs } from '../rollups/rollups.ts';
+import { sampleRecordAttributes } from '../records/record-sample.ts';
 import type { BlockSpans } from '../scan/sample.ts';
 import { createAttributeNameReader, sampleSpansForListing, visitListedWindows } from '../scan/summaries.ts';
-import { getStartUpperBound, type TimeRangeNs } from '../time-range.ts';
+import { getStartUpperBound, type TimeRangeNs } from '../time/time-range.ts';
 import {
   compareStrings,
   mergeByKey,
@@ -23,7 +23,7 @@ import {
   toMoreFlag,
   type SampleCoverage,
   type RollupCoverage,
-} from '../aggregate/merge.ts';
+} from '../merge.ts';
 
 export interface AttributeInfo {
   readonly name: string;

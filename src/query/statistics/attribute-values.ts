@@ -8,14 +8,14 @@ import { sumCounts } from '../counts.ts';
 import { hasBytesAt } from '../filter/string-predicates.ts';
 import { everySpan } from '../language/query.ts';
 import { hasAttribute } from '../language/record-condition.ts';
-import { getJoinedRecords } from '../joined-records.ts';
+import { getJoinedRecords } from '../records/joined-records.ts';
 import type { ReadView } from '../read-view.ts';
 import { type CandidateBlock, estimateBlockBytes, findSegment, groupBlocks } from '../scan/candidate-blocks.ts';
 import { listInSpreadOrder, minSampledBlocks } from '../scan/sample.ts';
-import { toSingleStepGrid } from '../scan/step-grid.ts';
+import { toSingleStepGrid } from '../time/step-grid.ts';
 import { findListingBlocks } from '../scan/summaries.ts';
-import type { TimeRangeNs } from '../time-range.ts';
-import { AggregateScan } from '../aggregate/aggregate-scan.ts';
+import type { TimeRangeNs } from '../time/time-range.ts';
+import { AggregateScan } from '../aggregators/aggregate-scan.ts';
 import {
   type Aggregation,
   type Aggregator,
@@ -23,17 +23,10 @@ import {
   needsSpans,
   type SpanClass,
   type SpanSummary,
-} from '../aggregate/aggregator.ts';
+} from '../aggregators/aggregator.ts';
 import { formatCanonicalValue } from './attribute-names.ts';
-import { createGroupValueReader, type GroupValueReader } from '../aggregate/group-values.ts';
-import {
-  compareStrings,
-  mergeByKey,
-  mergeMoreFlags,
-  mergeSamples,
-  toMoreFlag,
-  type SampleCoverage,
-} from '../aggregate/merge.ts';
+import { createGroupValueReader, type GroupValueReader } from '../values/group-values.ts';
+import { compareStrings, mergeByKey, mergeMoreFlags, mergeSamples, toMoreFlag, type SampleCoverage } from '../merge.ts';
 
 /** Longer values are useless for autocompletion. */
 export const maxListedValueBytes = 256;

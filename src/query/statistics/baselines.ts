@@ -19,20 +19,14 @@ import { formatSpanQuery } from '../language/format-query.ts';
 import { spanKinds } from '../language/keywords.ts';
 import { everySpan, type SpanCondition, type TraceCondition, matchName } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
-import { computeCompleteFromMs } from '../scan/rollups.ts';
-import { toSingleStepGrid } from '../scan/step-grid.ts';
-import { type TimeRangeMs, toTimeRangeNs } from '../time-range.ts';
-import { aggregate } from '../aggregate/aggregate.ts';
-import type { Aggregation, Aggregator, Group, SpanClass, SpanSummary } from '../aggregate/aggregator.ts';
-import {
-  mergeByKey,
-  mergeMoreFlags,
-  mergeSummarisedFrom,
-  toMoreFlag,
-  type RollupCoverage,
-} from '../aggregate/merge.ts';
-import { toCountBounds, getMaxDuplicates } from '../aggregate/count-bounds.ts';
-import { getClassLabels, labelProjection, labelScopeKeys, roundLikeRollups } from '../aggregate/span-labels.ts';
+import { computeCompleteFromMs } from '../rollups/rollups.ts';
+import { toSingleStepGrid } from '../time/step-grid.ts';
+import { type TimeRangeMs, toTimeRangeNs } from '../time/time-range.ts';
+import { aggregate } from '../aggregators/aggregate.ts';
+import type { Aggregation, Aggregator, Group, SpanClass, SpanSummary } from '../aggregators/aggregator.ts';
+import { mergeByKey, mergeMoreFlags, mergeSummarisedFrom, toMoreFlag, type RollupCoverage } from '../merge.ts';
+import { toCountBounds, getMaxDuplicates } from '../count-bounds.ts';
+import { getClassLabels, labelProjection, labelScopeKeys, roundLikeRollups } from '../rollups/span-labels.ts';
 
 const maxListedOperations = 200;
 

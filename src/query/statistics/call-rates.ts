@@ -18,9 +18,9 @@ import { isLongService } from '../language/long-service.ts';
 import { spanKinds } from '../language/keywords.ts';
 import { everySpan, matchName } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
-import { toStepGrid } from '../scan/step-grid.ts';
-import type { TimeSteps } from '../scan/time-steps.ts';
-import { aggregate, type Aggregated } from '../aggregate/aggregate.ts';
+import { toStepGrid } from '../time/step-grid.ts';
+import type { TimeSteps } from '../time/time-steps.ts';
+import { aggregate, type Aggregated } from '../aggregators/aggregate.ts';
 import {
   type Aggregation,
   type Aggregator,
@@ -28,7 +28,7 @@ import {
   needsSpans,
   type SpanClass,
   type SpanSummary,
-} from '../aggregate/aggregator.ts';
+} from '../aggregators/aggregator.ts';
 import {
   addHistogramsByStep,
   addCounts,
@@ -37,9 +37,9 @@ import {
   mergeMoreFlags,
   mergeSummarisedFrom,
   type RollupCoverage,
-} from '../aggregate/merge.ts';
-import { toCountBounds, getMaxDuplicates } from '../aggregate/count-bounds.ts';
-import { getClassLabels, labelProjection, labelScopeKeys, roundLikeRollups } from '../aggregate/span-labels.ts';
+} from '../merge.ts';
+import { toCountBounds, getMaxDuplicates } from '../count-bounds.ts';
+import { getClassLabels, labelProjection, labelScopeKeys, roundLikeRollups } from '../rollups/span-labels.ts';
 
 const formatKind = (kind: number): string => spanKinds[kind] ?? 'unknown';
 

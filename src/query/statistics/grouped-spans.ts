@@ -14,14 +14,14 @@ import { statusTag } from '../../otlp/span-fields.ts';
 import { mergeProjections } from '../../store/segments/class-column.ts';
 import { sumCounts, computeMaxSeries, addToCount } from '../counts.ts';
 import { replacementCharacter } from '../filter/summary-predicates.ts';
-import { MemoryBudget, type MemoryReservation, type QueryMemory } from '../keys/memory-budget.ts';
+import { MemoryBudget, type MemoryReservation, type QueryMemory } from '../budget/memory-budget.ts';
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import { type GroupKey, selectKeyRecords } from '../language/group-key.ts';
 import type { TraceCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
-import { toStepGrid } from '../scan/step-grid.ts';
-import type { TimeSteps } from '../scan/time-steps.ts';
-import { aggregate, type Aggregated, type AggregateRequest } from '../aggregate/aggregate.ts';
+import { toStepGrid } from '../time/step-grid.ts';
+import type { TimeSteps } from '../time/time-steps.ts';
+import { aggregate, type Aggregated, type AggregateRequest } from '../aggregators/aggregate.ts';
 import {
   type Aggregation,
   type Aggregator,
@@ -29,7 +29,7 @@ import {
   needsSpans,
   type SpanClass,
   type SpanSummary,
-} from '../aggregate/aggregator.ts';
+} from '../aggregators/aggregator.ts';
 import {
   type SpanGroupValues,
   createGroupValueReader,
@@ -37,7 +37,7 @@ import {
   getLabelValue,
   isLabelIncomplete,
   listGroupScopeKeys,
-} from '../aggregate/group-values.ts';
+} from '../values/group-values.ts';
 import {
   addCounts,
   compareStrings,
@@ -46,7 +46,7 @@ import {
   mergeMoreFlags,
   mergeSummarisedFrom,
   type RollupCoverage,
-} from '../aggregate/merge.ts';
+} from '../merge.ts';
 
 export interface SpanSeries {
   /** The number of spans in each step. */

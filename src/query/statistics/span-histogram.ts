@@ -8,9 +8,9 @@ import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import type { TraceCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
 import type { Sample } from '../scan/sample.ts';
-import { toStepGrid } from '../scan/step-grid.ts';
-import type { TimeSteps } from '../scan/time-steps.ts';
-import { aggregate, type Aggregated } from '../aggregate/aggregate.ts';
+import { toStepGrid } from '../time/step-grid.ts';
+import type { TimeSteps } from '../time/time-steps.ts';
+import { aggregate, type Aggregated } from '../aggregators/aggregate.ts';
 import {
   type Aggregation,
   type Aggregator,
@@ -18,14 +18,8 @@ import {
   needsSpans,
   type SpanClass,
   type SpanSummary,
-} from '../aggregate/aggregator.ts';
-import {
-  addHistogramsByStep,
-  addCounts,
-  mergeCountAccuracy,
-  mergeOptionalSamples,
-  mergeProgress,
-} from '../aggregate/merge.ts';
+} from '../aggregators/aggregator.ts';
+import { addHistogramsByStep, addCounts, mergeCountAccuracy, mergeOptionalSamples, mergeProgress } from '../merge.ts';
 
 export interface HistogramCounts {
   /** The number of matching spans in each step. */

@@ -8,12 +8,12 @@ import type { SeriesLabels } from '../../store/blocks/series-labels.ts';
 import { formatSpanQuery } from '../language/format-query.ts';
 import { type SpanCondition, matchName, matchAttribute } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
-import { sampleRecordAttributes } from '../scan/record-sample.ts';
+import { sampleRecordAttributes } from '../records/record-sample.ts';
 import type { BlockSpans, Sample } from '../scan/sample.ts';
 import { readLabels, sampleSpansForListing, visitListedWindows } from '../scan/summaries.ts';
-import type { TimeRangeNs } from '../time-range.ts';
+import type { TimeRangeNs } from '../time/time-range.ts';
 import { formatCanonicalValue, readCanonicalKey, visitAttributes } from './attribute-names.ts';
-import { mergeByKey, mergeMoreFlags, mergeOptionalSamples, type MoreFlag, toMoreFlag } from '../aggregate/merge.ts';
+import { mergeByKey, mergeMoreFlags, mergeOptionalSamples, type MoreFlag, toMoreFlag } from '../merge.ts';
 
 export interface SuggestedCondition {
   /** In query syntax. */

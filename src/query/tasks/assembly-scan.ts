@@ -7,8 +7,8 @@ import { FieldBuffer } from '../../store/packs/field-buffer.ts';
 import { PackedBlock } from '../../store/packs/packed-block.ts';
 import type { Pack } from '../../store/packs/pack.ts';
 import type { ScopeMatcher, SpanMatcher } from '../filter/span-matcher.ts';
-import type { SpanVisitor } from '../scan/span-slice.ts';
-import type { TimeRangeNs } from '../time-range.ts';
+import type { SpanVisitor } from '../spans/span-slice.ts';
+import type { TimeRangeNs } from '../time/time-range.ts';
 import { maybe, no, yes } from '../vector/vector-constants.ts';
 import { type Selection, toVerdictArray } from './selection.ts';
 

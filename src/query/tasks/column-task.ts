@@ -8,7 +8,7 @@
 import { MiB } from '../../common/units.ts';
 import type { WaitingJob } from '../../platform/waiting-job.ts';
 import type { Column } from '../../store/segments/segment.ts';
-import { localizeGrid, type StepGrid } from '../scan/step-grid.ts';
+import { localizeGrid, type StepGrid } from '../time/step-grid.ts';
 import { Kernel } from '../vector/kernel.ts';
 import type { PackPart } from '../vector/pack-part.ts';
 import { StepBounds } from '../vector/step-bounds.ts';

@@ -1,6 +1,6 @@
 /** The interface between a task that selects spans, and the operators that reduce them to a partial result. */
 import type { WaitingJob } from '../../platform/waiting-job.ts';
-import type { SpanVisitor } from '../scan/span-slice.ts';
+import type { SpanVisitor } from '../spans/span-slice.ts';
 import type { Vector } from '../vector/operators.ts';
 import type { Part } from '../vector/part.ts';
 import type { PartSteps } from '../vector/step-bounds.ts';

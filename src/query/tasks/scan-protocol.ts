@@ -4,7 +4,7 @@ import type { LogIndex } from '../../raft/types.ts';
 import type { BlockMarks } from '../../store/index/duplicate-marks.ts';
 import type { SegmentCache } from '../../store/segments/segment-cache.ts';
 import type { SegmentIdentity } from '../../store/segments/segment.ts';
-import type { TimeRangeNs } from '../time-range.ts';
+import type { TimeRangeNs } from '../time/time-range.ts';
 import type { TraceValues } from '../vector/trace-values.ts';
 import type { PortableVisibility } from '../visibility.ts';
 import type { PortableCondition } from './portable-condition.ts';

@@ -3,7 +3,7 @@ import { KiB } from '../../common/units.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { FieldBuffer } from '../../store/packs/field-buffer.ts';
-import type { SpanVisitor } from '../scan/span-slice.ts';
+import type { SpanVisitor } from '../spans/span-slice.ts';
 
 export interface SpanBatch {
   readonly bytes: Uint8Array;

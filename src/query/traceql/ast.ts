@@ -4,7 +4,7 @@
  * An expression is evaluated on one span. A stage transforms the spansets of one trace into new spansets.
  */
 import type { Pattern } from '../language/pattern.ts';
-import type { TimeRangeNs } from '../time-range.ts';
+import type { TimeRangeNs } from '../time/time-range.ts';
 
 /** The scope of an attribute. An unscoped attribute ('') is looked up on the span first, and then on its resource. */
 export type AttributeLevel = '' | 'span' | 'resource' | 'event' | 'link' | 'instrumentation';

@@ -8,7 +8,7 @@ import { nsPerSecond } from '../../common/units.ts';
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { listInSpreadOrder } from '../scan/sample.ts';
 import type { SearchOptions } from '../search/search.ts';
-import { intersectTimeRanges, type TimeRangeNs, withLookback } from '../time-range.ts';
+import { intersectTimeRanges, type TimeRangeNs, withLookback } from '../time/time-range.ts';
 import { type Expression, formatField, type Stage, type TraceqlQuery } from './ast.ts';
 import { createContext } from './evaluate.ts';
 import { searchTraces } from './find-traces.ts';

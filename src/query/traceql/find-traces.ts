@@ -3,7 +3,7 @@ import { dayMs, nsPerMs } from '../../common/units.ts';
 import { TraceMatcher, type TraceSummary } from '../filter/trace-matcher.ts';
 import type { TraceCondition } from '../language/query.ts';
 import { drainSearch, search, type SearchOptions } from '../search/search.ts';
-import type { TimeRangeNs } from '../time-range.ts';
+import type { TimeRangeNs } from '../time/time-range.ts';
 import { type ProjectedSpanSet, compileProjection } from './projection.ts';
 import { compileStages, type SpanSet } from './pipeline.ts';
 import { buildSpanTree } from './span-tree.ts';

@@ -1,7 +1,13 @@
 /** Measures the spans of a TraceQL metric, and adds them to its series. */
 import type { RollupLabels } from '../../store/blocks/rollups.ts';
 import type { SpanProjection } from '../../store/segments/class-column.ts';
-import { type Aggregator, type Group, needsSpans, type SpanClass, type SpanSummary } from '../aggregate/aggregator.ts';
+import {
+  type Aggregator,
+  type Group,
+  needsSpans,
+  type SpanClass,
+  type SpanSummary,
+} from '../aggregators/aggregator.ts';
 import { spanKinds, statuses } from '../language/keywords.ts';
 import { formatField, type Metric, type Stage, type TraceqlField } from './ast.ts';
 import { createContext, type EvalContext, evaluateExpression } from './evaluate.ts';

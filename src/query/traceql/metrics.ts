@@ -4,16 +4,16 @@
  */
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { minuteMs, nsPerMs } from '../../common/units.ts';
-import { aggregate, type Aggregated, type AggregateRequest, aggregateRollups } from '../aggregate/aggregate.ts';
-import { getMaxDuplicates } from '../aggregate/count-bounds.ts';
+import { aggregate, type Aggregated, type AggregateRequest, aggregateRollups } from '../aggregators/aggregate.ts';
+import { getMaxDuplicates } from '../count-bounds.ts';
 import { sumCounts } from '../counts.ts';
 import { hasOnlySpanConditions } from '../language/query-rewrites.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
-import { computeCompleteFromMs } from '../scan/rollups.ts';
-import type { TimeSteps } from '../scan/time-steps.ts';
+import { computeCompleteFromMs } from '../rollups/rollups.ts';
+import type { TimeSteps } from '../time/time-steps.ts';
 import { drainSearch, type SearchOptions } from '../search/search.ts';
-import { clampProgress, type TimeRangeNs, withLookback } from '../time-range.ts';
+import { clampProgress, type TimeRangeNs, withLookback } from '../time/time-range.ts';
 import { isTraceLevelField, type Metric, type Stage, type TraceqlQuery } from './ast.ts';
 import { createContext } from './evaluate.ts';
 import { buildLogRecordCondition } from './field-projection.ts';

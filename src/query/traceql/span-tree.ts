@@ -7,7 +7,7 @@ import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
 import { decodeSpanName, decodeServiceName } from '../filter/string-predicates.ts';
 import { extendInterval, type Interval } from '../filter/trace-matcher.ts';
-import type { SpanSlice } from '../scan/span-slice.ts';
+import type { SpanSlice } from '../spans/span-slice.ts';
 
 export interface TraceIntrinsics {
   /** The time from the earliest start to the latest end. */

@@ -4,7 +4,7 @@
  * other value. It has no bucket, so histograms and quantiles skip it.
  */
 import { toCoarseBucket } from '../../common/duration-buckets.ts';
-import { findScale, getPowerOfTen } from '../measure/decimal-sum.ts';
+import { findScale, getPowerOfTen } from '../accumulators/decimal-sum.ts';
 import type { Metric } from './ast.ts';
 import { FloatSum } from './float-sum.ts';
 import { infiniteBucket, toValueBucket, unitBucket, zeroBucket } from './value-buckets.ts';

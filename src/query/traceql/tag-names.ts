@@ -8,10 +8,10 @@ import { decodeSpanName, decodeUtf8 } from '../filter/string-predicates.ts';
 import { everySpan, type SpanCondition } from '../language/query.ts';
 import { everyRecord, hasAttribute } from '../language/record-condition.ts';
 import type { ReadView } from '../read-view.ts';
-import { sampleRecordAttributes } from '../scan/record-sample.ts';
+import { sampleRecordAttributes } from '../records/record-sample.ts';
 import { scanSpans } from '../scan/span-scan.ts';
 import { createAttributeNameReader } from '../scan/summaries.ts';
-import type { TimeRangeNs } from '../time-range.ts';
+import type { TimeRangeNs } from '../time/time-range.ts';
 import { decodeStoredSpan } from './span-decoder.ts';
 
 const tagLevels = ['event', 'instrumentation', 'link', 'resource', 'span'] as const;

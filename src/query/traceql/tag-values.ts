@@ -1,15 +1,15 @@
 /** Lists the values of a field, for autocompletion. */
 import type { SeriesLabels } from '../../store/blocks/block-summary.ts';
-import { AggregatorSink } from '../aggregate/aggregator-sink.ts';
-import { type Aggregator, type Group, needsSpans } from '../aggregate/aggregator.ts';
+import { AggregatorSink } from '../aggregators/aggregator-sink.ts';
+import { type Aggregator, type Group, needsSpans } from '../aggregators/aggregator.ts';
 import { compilePruner } from '../filter/pruning.ts';
 import { spanKinds, statuses } from '../language/keywords.ts';
 import type { SpanCondition } from '../language/query.ts';
 import { scanSpans } from '../scan/span-scan.ts';
-import { toSingleStepGrid } from '../scan/step-grid.ts';
+import { toSingleStepGrid } from '../time/step-grid.ts';
 import { readLabels } from '../scan/summaries.ts';
 import type { SearchOptions } from '../search/search.ts';
-import type { TimeRangeNs } from '../time-range.ts';
+import type { TimeRangeNs } from '../time/time-range.ts';
 import { type EvalContext, evaluateExpression, createContextExpander, createContext, toElements } from './evaluate.ts';
 import { searchTraces } from './find-traces.ts';
 import {

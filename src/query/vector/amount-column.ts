@@ -1,8 +1,8 @@
-/** Reads the amounts of an attribute from the columns of parts. measure/attribute-numbers.ts defines them. */
+/** Reads the amounts of an attribute from the columns of parts. values/attribute-numbers.ts defines them. */
 import type { WaitingJob } from '../../platform/waiting-job.ts';
-import { AttributeReader } from '../aggregate/attribute-reader.ts';
-import { AttributeNumberReader } from '../measure/attribute-numbers.ts';
-import type { Amount } from '../measure/number-summary.ts';
+import { AttributeReader } from '../values/attribute-reader.ts';
+import { AttributeNumberReader } from '../values/attribute-numbers.ts';
+import type { Amount } from '../accumulators/number-summary.ts';
 import type { GroupTable } from './group-table.ts';
 import type { Doubles, Vector } from './operators.ts';
 import { PlainForm } from './part-classes.ts';

@@ -7,9 +7,9 @@
  */
 import { limits } from '../../common/limits.ts';
 import { KiB } from '../../common/units.ts';
-import type { SpanGroupValues } from '../aggregate/group-values.ts';
-import { type Amount, type NumberState, NumberSummary } from '../measure/number-summary.ts';
-import { objectBytes, Tally, type TallyLayout, type TallyState } from '../measure/tally.ts';
+import type { SpanGroupValues } from '../values/group-values.ts';
+import { type Amount, type NumberState, NumberSummary } from '../accumulators/number-summary.ts';
+import { objectBytes, Tally, type TallyLayout, type TallyState } from '../accumulators/tally.ts';
 import type { Kernel } from './kernel.ts';
 import { decodeKeyValues, encodeKeyValues } from './key-values.ts';
 import type { Keys, Table, Vector } from './operators.ts';

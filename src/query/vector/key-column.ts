@@ -2,7 +2,7 @@
 import { readTenant } from '../../otlp/provenance.ts';
 import type { WaitingJob } from '../../platform/waiting-job.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
-import { createGroupValueReader, KeyReader, needsWholeSpans, type SpanGroupValues } from '../aggregate/group-values.ts';
+import { createGroupValueReader, KeyReader, needsWholeSpans, type SpanGroupValues } from '../values/group-values.ts';
 import { type GroupKey, listKeyAttributes, maxGroupValueCharacters } from '../language/group-key.ts';
 import type { Kernel } from './kernel.ts';
 import { encodeKeyValues } from './key-values.ts';

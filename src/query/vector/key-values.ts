@@ -2,7 +2,7 @@
  * The values of a key in the dictionary of a table. One string is stored as its UTF-8, and the markers of
  * vector-constants.ts introduce the other cases.
  */
-import type { SpanGroupValues } from '../aggregate/group-values.ts';
+import type { SpanGroupValues } from '../values/group-values.ts';
 import { listMarker, missingMarker } from './vector-constants.ts';
 
 const missingValue = Uint8Array.of(missingMarker);

@@ -1,8 +1,8 @@
 /** Converts between the record of a row (see wasm/table.ts) and a `Tally`, whose state is a wire format. */
 import { addDecimals, type Decimal, formatDecimal, parseDecimalText } from '../../common/decimal.ts';
-import type { NumberState, NumberSummary } from '../measure/number-summary.ts';
-import type { QuantileState } from '../measure/quantile-sketch.ts';
-import type { Tally } from '../measure/tally.ts';
+import type { NumberState, NumberSummary } from '../accumulators/number-summary.ts';
+import type { QuantileState } from '../accumulators/quantile-sketch.ts';
+import type { Tally } from '../accumulators/tally.ts';
 import type { Kernel } from './kernel.ts';
 import type { Address, Table } from './operators.ts';
 import { bucketsPerPage, fractionDigits, hasFloatFlag, hasFractionFlag } from './vector-constants.ts';

@@ -5,7 +5,7 @@
  */
 import { nsPerSecond } from '../../common/units.ts';
 import type { WaitingJob } from '../../platform/waiting-job.ts';
-import { getStepStartNs, type StepGrid } from '../scan/step-grid.ts';
+import { getStepStartNs, type StepGrid } from '../time/step-grid.ts';
 import type { Kernel } from './kernel.ts';
 import type { Address, Vector } from './operators.ts';
 import { rejected, unresolved } from './vector-constants.ts';

@@ -8,7 +8,7 @@
 import { toError } from '../../common/errors.ts';
 import { minuteMs } from '../../common/units.ts';
 import type { Clock } from '../../platform/clock.ts';
-import type { CallCostEstimator } from '../../query/analysis/trace-calls.ts';
+import type { CallCostEstimator } from '../../query/agents/trace-calls.ts';
 import type { ReadViewFactory } from '../views/read-views.ts';
 import { AlertLog } from './alert-log.ts';
 import { type AlertRule, findWindowEndMs, type ThresholdRule, type TraceRule } from './alert-rule.ts';

@@ -9,7 +9,7 @@ import type {
 import { describeGaps } from '../../common/gaps.ts';
 import type { ReadAccess } from '../../otlp/services.ts';
 import { Sleeper } from '../../platform/timers.ts';
-import type { TimeRangeMs } from '../../query/time-range.ts';
+import type { TimeRangeMs } from '../../query/time/time-range.ts';
 import { Visibility } from '../../query/visibility.ts';
 import type { AlertSnapshot } from '../../raft/types.ts';
 import type { RaftNode } from '../../replication/raft-node.ts';

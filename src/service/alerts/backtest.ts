@@ -4,8 +4,8 @@ import { formatCount, formatLongDuration, pluralize } from '../../common/format.
 import { describeGaps, type Gap, mergeGaps } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { sleep } from '../../platform/timers.ts';
-import { compareStrings } from '../../query/aggregate/merge.ts';
-import { type TimeRangeMs, toTimeRangeNs } from '../../query/time-range.ts';
+import { compareStrings } from '../../query/merge.ts';
+import { type TimeRangeMs, toTimeRangeNs } from '../../query/time/time-range.ts';
 import { measureSpans } from '../measure-spans.ts';
 import { AlertLog } from './alert-log.ts';
 import { describeFailure, type ThresholdSource } from './alert-round.ts';

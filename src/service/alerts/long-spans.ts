@@ -1,13 +1,13 @@
 /** Adapts the aggregation of a window to the spans that outlast it (rule AL7 in docs/protocol.md). */
 import { mergeGaps } from '../../common/gaps.ts';
 import { nsPerMs } from '../../common/units.ts';
-import { toCallSelection } from '../../query/analysis/agent-usage.ts';
+import { toCallSelection } from '../../query/agents/agent-usage.ts';
 import { narrowQuery } from '../../query/language/query-rewrites.ts';
 import { everySpan, type SpanCondition, type SpanPredicate, type TraceCondition } from '../../query/language/query.ts';
 import { MeasureTable } from '../../query/measure/measure-table.ts';
 import { scanSpans } from '../../query/scan/span-scan.ts';
-import type { SpanVisitor } from '../../query/scan/span-slice.ts';
-import { type TimeRangeMs, type TimeRangeNs, toTimeRangeNs } from '../../query/time-range.ts';
+import type { SpanVisitor } from '../../query/spans/span-slice.ts';
+import { type TimeRangeMs, type TimeRangeNs, toTimeRangeNs } from '../../query/time/time-range.ts';
 import type { MeasureReads } from '../measure-passes.ts';
 import type { ReadViewFactory } from '../views/read-views.ts';
 import { getEvaluationIntervalMs, listTraceConjuncts, type ThresholdRule } from './alert-rule.ts';

@@ -9,12 +9,12 @@ import { nsPerMs } from '../../common/units.ts';
 import { spanIdBytes } from '../../otlp/constants.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import { usageReportCondition } from '../../query/language/agent-keywords.ts';
-import { toCallSelection } from '../../query/analysis/agent-usage.ts';
+import { toCallSelection } from '../../query/agents/agent-usage.ts';
 import { getPrimarySpanCondition } from '../../query/language/query-rewrites.ts';
 import type { SpanCondition } from '../../query/language/query.ts';
 import { SpanScan } from '../../query/scan/span-scan.ts';
-import type { SpanVisitor } from '../../query/scan/span-slice.ts';
-import { type TimeRangeMs, toTimeRangeNs } from '../../query/time-range.ts';
+import type { SpanVisitor } from '../../query/spans/span-slice.ts';
+import { type TimeRangeMs, toTimeRangeNs } from '../../query/time/time-range.ts';
 import type { AlertLog } from './alert-log.ts';
 import { findWindowEndMs, getEvaluationIntervalMs, type ThresholdRule } from './alert-rule.ts';
 

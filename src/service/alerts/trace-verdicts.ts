@@ -8,9 +8,9 @@ import { getPrimarySpanCondition } from '../../query/language/query-rewrites.ts'
 import type { SpanCondition, TraceCondition } from '../../query/language/query.ts';
 import { toRecordCondition } from '../../query/language/record-condition.ts';
 import type { BlockAddress, ReadView } from '../../query/read-view.ts';
-import { visitTraceSpans } from '../../query/scan/block-spans.ts';
-import { readTraceSpans } from '../../query/scan/trace-spans.ts';
-import { allTime } from '../../query/time-range.ts';
+import { visitTraceSpans } from '../../query/spans/block-spans.ts';
+import { readTraceSpans } from '../../query/spans/trace-spans.ts';
+import { allTime } from '../../query/time/time-range.ts';
 import type { AlertLog } from './alert-log.ts';
 import { listTraceConjuncts, type TraceRule } from './alert-rule.ts';
 

@@ -8,7 +8,7 @@ import { toRecordCondition } from '../../query/language/record-condition.ts';
 import type { ScanWindow } from '../../query/read-view.ts';
 import type { CandidateBlock } from '../../query/scan/candidate-blocks.ts';
 import { SpanScan } from '../../query/scan/span-scan.ts';
-import { allTime } from '../../query/time-range.ts';
+import { allTime } from '../../query/time/time-range.ts';
 import type { AlertLog } from './alert-log.ts';
 import type { TraceRule } from './alert-rule.ts';
 import type { RuleState, TriggerCursor } from './alert-state.ts';

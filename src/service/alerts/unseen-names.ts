@@ -5,7 +5,7 @@
 import { dayMs, hourMs, minuteMs } from '../../common/units.ts';
 import { everySpan, matchAttribute, type SpanCondition, type TraceCondition } from '../../query/language/query.ts';
 import { scanSpans } from '../../query/scan/span-scan.ts';
-import { type TimeRangeMs, toTimeRangeNs } from '../../query/time-range.ts';
+import { type TimeRangeMs, toTimeRangeNs } from '../../query/time/time-range.ts';
 import type { ReadViewFactory } from '../views/read-views.ts';
 import type { AlertRule } from './alert-rule.ts';
 

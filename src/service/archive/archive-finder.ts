@@ -14,7 +14,7 @@ import type { ArchiveScanEstimate } from '../../common/api-types.ts';
 import { nsPerMs } from '../../common/units.ts';
 import type { SpanCondition } from '../../query/language/query.ts';
 import type { TraceIdPage, TraceFinder } from '../../query/read-view.ts';
-import { type TimeRangeNs, toRecordTimeRange } from '../../query/time-range.ts';
+import { type TimeRangeNs, toRecordTimeRange } from '../../query/time/time-range.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 
 /** A file, and one subrange of the start times of its spans. */

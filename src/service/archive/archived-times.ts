@@ -11,7 +11,7 @@ import type { UnadoptedFile } from '../../archive/take-over/unadopted-files.ts';
 import { minuteMs, nsPerMs, nsPerUs } from '../../common/units.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { withTimeout } from '../../platform/timers.ts';
-import type { TimeRangeNs } from '../../query/time-range.ts';
+import type { TimeRangeNs } from '../../query/time/time-range.ts';
 import type { Visibility } from '../../query/visibility.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 

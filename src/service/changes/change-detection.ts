@@ -8,7 +8,7 @@
  * The thresholds were tuned on simulated traffic of a fictional bank, and are guarded by
  * test/service/changes/change-detection.test.ts.
  */
-import { computeSignedLikelihoodRoot } from '../../query/analysis/likelihood-ratio.ts';
+import { computeSignedLikelihoodRoot } from '../../query/compare/likelihood-ratio.ts';
 import type { Visibility } from '../../query/visibility.ts';
 import {
   minCallsForBreakdown,

@@ -10,7 +10,7 @@ import { minuteMs } from '../../common/units.ts';
 import type { ReadAccess } from '../../otlp/services.ts';
 import { BoundedCache } from '../../platform/bounded-cache.ts';
 import { waitUntil } from '../../platform/timers.ts';
-import type { QueryThrottle } from '../../query/scan/throttle.ts';
+import type { QueryThrottle } from '../../query/budget/throttle.ts';
 import { Visibility } from '../../query/visibility.ts';
 import { asIndex, type Entry, type LogIndex } from '../../raft/types.ts';
 import type { NodeContext } from '../../replication/log-group.ts';

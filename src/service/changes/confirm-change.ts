@@ -8,7 +8,7 @@ import { getBucketUpperBoundNs, toFineBucket } from '../../common/duration-bucke
 import { computeQuantileNs, type DurationHistogram } from '../../common/duration-histogram.ts';
 import { QuorateError } from '../../common/errors.ts';
 import { minuteMs, nsPerMsNumber } from '../../common/units.ts';
-import { toCountBounds } from '../../query/aggregate/count-bounds.ts';
+import { toCountBounds } from '../../query/count-bounds.ts';
 import { sumCounts } from '../../query/counts.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import type { TraceCondition } from '../../query/language/query.ts';

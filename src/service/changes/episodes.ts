@@ -7,7 +7,7 @@
  * substantially worse than the baseline. It extends to the present only if recent calls show it. A lack of calls proves
  * neither, so a change can have no end and yet be reported for past minutes only.
  */
-import { computeSignedLikelihoodRoot } from '../../query/analysis/likelihood-ratio.ts';
+import { computeSignedLikelihoodRoot } from '../../query/compare/likelihood-ratio.ts';
 import type { ChangeKind, MinuteRange } from './change-detection.ts';
 
 /** Failed or slow calls among all calls or, for a change in call volume, calls per request. */

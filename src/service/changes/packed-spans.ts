@@ -11,7 +11,7 @@ import { primaryAddressKeys } from '../../otlp/address-keys.ts';
 import { spanIdBytes, statusCode } from '../../otlp/constants.ts';
 import { findPeerAddress, readPeerAddress } from '../../otlp/peer-address.ts';
 import { hasBytesAt } from '../../query/filter/string-predicates.ts';
-import type { StoredSpan } from '../../query/scan/block-spans.ts';
+import type { StoredSpan } from '../../query/spans/block-spans.ts';
 import { addShortAttribute, isShortAttribute } from './short-attributes.ts';
 import {
   isOutgoingCall,

@@ -8,7 +8,7 @@ import { traceIdBytes } from '../../otlp/constants.ts';
 import { readTenant, withoutWriter } from '../../otlp/provenance.ts';
 import { getResourceAttributes, readServiceName } from '../../otlp/span-fields.ts';
 import { BoundedCache } from '../../platform/bounded-cache.ts';
-import type { StoredSpan } from '../../query/scan/block-spans.ts';
+import type { StoredSpan } from '../../query/spans/block-spans.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { toTenantLabel } from '../../store/blocks/series-labels.ts';
 import { addShortAttribute, isShortAttribute } from './short-attributes.ts';

@@ -6,7 +6,7 @@ import { limits } from '../../common/limits.ts';
 import { minuteMs, nsPerMs } from '../../common/units.ts';
 import type { Codec } from '../../platform/codec.ts';
 import { unlimited } from '../../platform/semaphore.ts';
-import { getStartUpperBound, toTimeRangeNs } from '../../query/time-range.ts';
+import { getStartUpperBound, toTimeRangeNs } from '../../query/time/time-range.ts';
 import { asIndex, type Entry, type LogIndex } from '../../raft/types.ts';
 import type { NodeContext } from '../../replication/log-group.ts';
 import { readRecordCount, readSpanCount, sectionTags } from '../../store/blocks/block-format.ts';

@@ -3,7 +3,7 @@ import { describeFaults, type FileFault } from '../../common/archive-faults.ts';
 import type { Archive } from '../../archive/archive.ts';
 import type { SearchBarrier } from './deletions.ts';
 import type { BackupStatus, NodePurgeStatus, DeletionGap } from '../../common/api-types.ts';
-import { type TimeRangeNs, maxTimestampNs } from '../../query/time-range.ts';
+import { type TimeRangeNs, maxTimestampNs } from '../../query/time/time-range.ts';
 import { createGap } from './gaps.ts';
 
 /** Backups are purged later, and a cluster cannot know all copies of them, so every result has this gap. */

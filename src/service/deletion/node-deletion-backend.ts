@@ -8,7 +8,7 @@ import type { Deletion, DeletionGap, DeletionCoverage } from '../../common/api-t
 import { isPermanentGap, listFaults } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { includePlaceholderSpans } from '../../query/language/record-condition.ts';
-import { type TimeRangeNs, allTime } from '../../query/time-range.ts';
+import { type TimeRangeNs, allTime } from '../../query/time/time-range.ts';
 import { Visibility } from '../../query/visibility.ts';
 import type { SearchService } from '../searches.ts';
 import type { CompletedDeletion, DeletionService, SearchBarrier } from './deletions.ts';

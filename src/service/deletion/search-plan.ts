@@ -13,9 +13,9 @@ import { createGap } from './gaps.ts';
 import { matchesStamp, type StampRules } from '../../otlp/redaction/redaction-stamp.ts';
 import { TraceMatcher } from '../../query/filter/trace-matcher.ts';
 import { includePlaceholderSpans } from '../../query/language/record-condition.ts';
-import type { SpanSlice } from '../../query/scan/span-slice.ts';
+import type { SpanSlice } from '../../query/spans/span-slice.ts';
 import { ensureRanked } from '../../query/search/ranking.ts';
-import { allTime, type TimeRangeNs } from '../../query/time-range.ts';
+import { allTime, type TimeRangeNs } from '../../query/time/time-range.ts';
 import {
   getExactValue,
   hashFormatTest,

@@ -10,7 +10,7 @@ import { getPrimarySpanCondition } from '../../query/language/query-rewrites.ts'
 import type { SpanCondition } from '../../query/language/query.ts';
 import { includePlaceholderSpans } from '../../query/language/record-condition.ts';
 import { splitByTraceIds } from '../../query/language/trace-id-conditions.ts';
-import { allTime, type TimeRangeNs } from '../../query/time-range.ts';
+import { allTime, type TimeRangeNs } from '../../query/time/time-range.ts';
 import { createGap } from './gaps.ts';
 import { type DeletionCriteria, type DeletionSearchService, readSearchPages } from './traces-to-delete.ts';
 

@@ -19,7 +19,7 @@ import {
   type TraceSetOptions,
   TraceSetSearch,
 } from '../../query/search/trace-set-search.ts';
-import type { TimeRangeNs } from '../../query/time-range.ts';
+import type { TimeRangeNs } from '../../query/time/time-range.ts';
 import { decodePageToken, type SearchContinuation } from '../page-token.ts';
 import type { SearchService, SearchPageRequest } from '../searches.ts';
 

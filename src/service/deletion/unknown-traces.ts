@@ -2,7 +2,7 @@
 import type { TraceCondition } from '../../query/language/query.ts';
 import { includePlaceholderSpans } from '../../query/language/record-condition.ts';
 import { isTraceIdLookup } from '../../query/language/trace-id-conditions.ts';
-import { allTime, type TimeRangeNs } from '../../query/time-range.ts';
+import { allTime, type TimeRangeNs } from '../../query/time/time-range.ts';
 import { dependsOnWholeTrace } from '../partial-match.ts';
 import type { SearchPageRequest } from '../searches.ts';
 import type { DeletionSearchPlan } from './search-plan.ts';

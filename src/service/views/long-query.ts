@@ -11,7 +11,7 @@ import type { ProgressLine } from '../../common/query-progress.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Executor } from '../../platform/executor.ts';
 import { type PermitOwner, Semaphore } from '../../platform/semaphore.ts';
-import { QueryProgress } from '../../query/progress.ts';
+import { QueryProgress } from '../../query/budget/progress.ts';
 import type { LogIndex } from '../../raft/types.ts';
 
 export interface QueryControl {

@@ -8,7 +8,7 @@ import { limits } from '../../common/limits.ts';
 import type { Compute } from '../../platform/compute.ts';
 import type { PermitOwner } from '../../platform/semaphore.ts';
 import { waitUntil } from '../../platform/timers.ts';
-import type { QueryMemory } from '../../query/keys/memory-budget.ts';
+import type { QueryMemory } from '../../query/budget/memory-budget.ts';
 import type { RaftNode } from '../../replication/raft-node.ts';
 import {
   type Consistency,

@@ -7,7 +7,7 @@ import { limits } from '../../common/limits.ts';
 import { createMutex, type Limiter } from '../../platform/semaphore.ts';
 import { runWaitingJob, type WaitingJob, waitFor } from '../../platform/waiting-job.ts';
 import type { PinnedLog, ReadView, ViewDuplicates } from '../../query/read-view.ts';
-import { openBlock } from '../../query/scan/block-cache.ts';
+import { openBlock } from '../../query/spans/block-cache.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
 import type { DuplicateMarker } from '../../replication/maintenance/duplicate-marker.ts';
 import type { SpanTimes } from '../../store/blocks/block-summary.ts';

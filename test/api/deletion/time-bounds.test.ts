@@ -1,7 +1,7 @@
 /** A malformed `from` or `to` must never widen a deletion. */
 import { describe, expect, test } from 'vitest';
 import { parseDeletionCondition, parseDeletionRequest } from '../../../src/api/parameters/deletion-request.ts';
-import { maxTimestampNs } from '../../../src/query/time-range.ts';
+import { maxTimestampNs } from '../../../src/query/time/time-range.ts';
 
 const nowMs = Date.UTC(2026, 11, 21);
 const where = 'user.id=4711';

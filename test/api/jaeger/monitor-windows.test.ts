@@ -5,7 +5,7 @@ import { jaegerMonitorRoutes } from '../../../src/api/jaeger/monitor-routes.ts';
 import { computeQuantileNs, mergeDurations, toSingleValueHistogram } from '../../../src/common/duration-histogram.ts';
 import { minuteMs } from '../../../src/common/units.ts';
 import { realClock } from '../../../src/platform/real/clock.ts';
-import type { TimeSteps } from '../../../src/query/scan/time-steps.ts';
+import type { TimeSteps } from '../../../src/query/time/time-steps.ts';
 
 /** Returns the duration histogram of a time step: one call with an arbitrary duration, or none in every fifth step. */
 const createStep = (step: number) => (step % 5 === 3 ? null : toSingleValueHistogram(1e6 * (1 + ((step * 37) % 101))));

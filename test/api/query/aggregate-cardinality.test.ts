@@ -4,7 +4,7 @@ import { decodeCellTabulation } from '../../../src/api/query/cell-tabulation.ts'
 import type { AggregateResponse } from '../../../src/common/aggregate-response.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { KiB, minuteMs } from '../../../src/common/units.ts';
-import { MemoryBudget } from '../../../src/query/keys/memory-budget.ts';
+import { MemoryBudget } from '../../../src/query/budget/memory-budget.ts';
 import { StatisticsService } from '../../../src/service/statistics.ts';
 import { FederatedCells } from '../../gateway/federation/federated-cells.ts';
 import { toKeyValues } from '../../support/json-logs.ts';

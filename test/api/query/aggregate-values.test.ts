@@ -5,7 +5,7 @@ import { Packr } from 'msgpackr';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { decodeCellTabulation, encodeCellTabulation } from '../../../src/api/query/cell-tabulation.ts';
 import { formatAggregateRows } from '../../../src/common/aggregate-table.ts';
-import type { TallyState } from '../../../src/query/measure/tally.ts';
+import type { TallyState } from '../../../src/query/accumulators/tally.ts';
 import { agentPrices, createAgentRun, fetchUsage } from '../../gateway/agent-runs.ts';
 import { FederatedCells } from '../../gateway/federation/federated-cells.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';

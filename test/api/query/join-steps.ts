@@ -2,7 +2,7 @@
 import { expect } from 'vitest';
 import { decodeJoinResult } from '../../../src/api/query/join-result.ts';
 import { routes } from '../../../src/api/v1/routes.ts';
-import { allTime } from '../../../src/query/time-range.ts';
+import { allTime } from '../../../src/query/time/time-range.ts';
 import type { TestNode } from '../test-node.ts';
 import { hiddenTraces, leakMarker, mixedTraces, toHexTraceId, visibleTraces } from './read-route-fixtures.ts';
 

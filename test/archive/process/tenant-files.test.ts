@@ -26,7 +26,7 @@ import { mergeTraceSync } from '../../../src/otlp/trace-merge.ts';
 import { concatBytes, encodeBytesField } from '../../../src/otlp/wire.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { everySpan, type SpanCondition } from '../../../src/query/language/query.ts';
-import { allTime } from '../../../src/query/time-range.ts';
+import { allTime } from '../../../src/query/time/time-range.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import { createArchiveFinder } from '../../../src/service/archive/archive-finder.ts';
 import type { ArchivedFile, KeepRule } from '../../../src/store/log/archive-record.ts';

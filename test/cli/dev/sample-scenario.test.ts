@@ -4,7 +4,7 @@ import { SampleScenario } from '../../../src/cli/dev/sample/sample-scenario.ts';
 import { encodeSampleExport } from '../../../src/cli/dev/sample/sample-traces.ts';
 import { minuteMs } from '../../../src/common/units.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
-import { createStepsBetween } from '../../../src/query/scan/time-steps.ts';
+import { createStepsBetween } from '../../../src/query/time/time-steps.ts';
 import { StoreCluster } from '../../service/store-cluster.ts';
 import { epochMs } from '../../sim/platform/clock.ts';
 import { parseMeasure } from '../../../src/common/measures.ts';

@@ -10,8 +10,8 @@ import { encodeBytesField } from '../../../src/otlp/wire.ts';
 import { TraceMatcher } from '../../../src/query/filter/trace-matcher.ts';
 import { everySpan, type SpanCondition } from '../../../src/query/language/query.ts';
 import { hasAttribute } from '../../../src/query/language/record-condition.ts';
-import { extractFromMessages } from '../../../src/query/scan/trace-spans.ts';
-import { allTime } from '../../../src/query/time-range.ts';
+import { extractFromMessages } from '../../../src/query/spans/trace-spans.ts';
+import { allTime } from '../../../src/query/time/time-range.ts';
 import { Visibility } from '../../../src/query/visibility.ts';
 
 const traceId = Buffer.alloc(16, 1);

@@ -5,7 +5,7 @@ import { sumCounts } from '../../../src/query/counts.ts';
 import { groupSpans } from '../../../src/query/statistics/grouped-spans.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { computeSpanHistogram } from '../../../src/query/statistics/span-histogram.ts';
-import { createStepsBetween } from '../../../src/query/scan/time-steps.ts';
+import { createStepsBetween } from '../../../src/query/time/time-steps.ts';
 import { IndexedNode, nowMs } from '../../store/index/indexed-node.ts';
 import {
   bytesField,

@@ -5,7 +5,7 @@
 import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
-import { allTime } from '../../../src/query/time-range.ts';
+import { allTime } from '../../../src/query/time/time-range.ts';
 import { encodeTestExport, makeTraceId } from '../../store/export-fixtures.ts';
 import { startReadyCluster } from '../../service/store-cluster.ts';
 

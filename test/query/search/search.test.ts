@@ -17,7 +17,7 @@ import {
   type SearchRequest,
 } from '../../../src/query/search/search.ts';
 import { createReadView, type PinnedLog } from '../../../src/query/read-view.ts';
-import type { TimeRangeNs } from '../../../src/query/time-range.ts';
+import type { TimeRangeNs } from '../../../src/query/time/time-range.ts';
 import { sampleTraces } from '../../../src/query/search/trace-sample.ts';
 import { Summarizer } from '../../../src/store/blocks/summarizer.ts';
 import { readIndexedBlock } from '../../../src/store/blocks/indexed-block.ts';

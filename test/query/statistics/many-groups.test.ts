@@ -1,9 +1,9 @@
 /** With many values, the groups of `/api/v1/groups` are either exact or marked. */
 import { expect, test } from 'vitest';
 import { minuteMs, MiB } from '../../../src/common/units.ts';
-import type { Aggregator, Group, SpanSummary } from '../../../src/query/aggregate/aggregator.ts';
-import { MemoryBudget } from '../../../src/query/keys/memory-budget.ts';
-import { createSingleStep } from '../../../src/query/scan/time-steps.ts';
+import type { Aggregator, Group, SpanSummary } from '../../../src/query/aggregators/aggregator.ts';
+import { MemoryBudget } from '../../../src/query/budget/memory-budget.ts';
+import { createSingleStep } from '../../../src/query/time/time-steps.ts';
 import { groupAggregation, type SpanGroups } from '../../../src/query/statistics/grouped-spans.ts';
 import type { RollupLabels } from '../../../src/store/blocks/rollups.ts';
 

@@ -6,9 +6,9 @@ import { groupSpans } from '../../../src/query/statistics/grouped-spans.ts';
 import { sumCounts } from '../../../src/query/counts.ts';
 import { everySpan } from '../../../src/query/language/query.ts';
 import { SpanScan } from '../../../src/query/scan/span-scan.ts';
-import { createStepsBetween } from '../../../src/query/scan/time-steps.ts';
+import { createStepsBetween } from '../../../src/query/time/time-steps.ts';
 import { findBlocksTask } from '../../../src/query/tasks/scan-tasks.ts';
-import { allTime } from '../../../src/query/time-range.ts';
+import { allTime } from '../../../src/query/time/time-range.ts';
 import { SegmentCache } from '../../../src/store/segments/segment-cache.ts';
 import { createStoredWindows, createTestView } from '../stored-windows.ts';
 

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { runSync } from '../../../src/platform/executor.ts';
-import type { SpanSlice } from '../../../src/query/scan/span-slice.ts';
+import type { SpanSlice } from '../../../src/query/spans/span-slice.ts';
 import type { Expression } from '../../../src/query/traceql/ast.ts';
 import { TraceqlError } from '../../../src/query/traceql/lexer.ts';
 import { createSpanMeasurer } from '../../../src/query/traceql/metric-aggregator.ts';

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { toFineBucket } from '../../../src/common/duration-buckets.ts';
 import { limits } from '../../../src/common/limits.ts';
-import { NumberSummary } from '../../../src/query/measure/number-summary.ts';
+import { NumberSummary } from '../../../src/query/accumulators/number-summary.ts';
 import { GroupTable } from '../../../src/query/vector/group-table.ts';
 import { rejected } from '../../../src/query/vector/vector-constants.ts';
 import { SeededRandom, testSeed } from '../../support/seeded-random.ts';

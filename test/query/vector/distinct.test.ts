@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { runSync } from '../../../src/platform/executor.ts';
-import { isInPartition } from '../../../src/query/keys/key-partition.ts';
-import { DistinctSketch, hashText } from '../../../src/query/measure/distinct-sketch.ts';
+import { isInPartition } from '../../../src/query/budget/key-partition.ts';
+import { DistinctSketch, hashText } from '../../../src/query/accumulators/distinct-sketch.ts';
 import type { MeasureTable } from '../../../src/query/measure/measure-table.ts';
 import { rejected, scoreSketch } from '../../../src/query/vector/vector-constants.ts';
 import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';

@@ -2,12 +2,12 @@
 import { describe, expect, test } from 'vitest';
 import { runSync } from '../../../src/platform/executor.ts';
 import { hashGroupKey, listGroupKeys } from '../../../src/query/measure/group-keys.ts';
-import type { MeasureRequest } from '../../../src/query/measure/group-ranking.ts';
+import type { MeasureRequest } from '../../../src/query/measure/report/group-ranking.ts';
 import type { MeasureTable } from '../../../src/query/measure/measure-table.ts';
-import type { NumberSummary } from '../../../src/query/measure/number-summary.ts';
-import { reduceTable } from '../../../src/query/measure/reduced-table.ts';
+import type { NumberSummary } from '../../../src/query/accumulators/number-summary.ts';
+import { reduceTable } from '../../../src/query/measure/report/reduced-table.ts';
 import { encodeTable, mergeEncodedTable } from '../../../src/query/measure/table-encoding.ts';
-import type { Tally } from '../../../src/query/measure/tally.ts';
+import type { Tally } from '../../../src/query/accumulators/tally.ts';
 import { SeededRandom, testSeed } from '../../support/seeded-random.ts';
 import { createList, unusualTexts } from './kernel-fixtures.ts';
 import {

@@ -2,11 +2,11 @@
 import { expect, test } from 'vitest';
 import { SpanFields } from '../../../src/otlp/span-fields.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
-import { createGroupValueReader } from '../../../src/query/aggregate/group-values.ts';
+import { createGroupValueReader } from '../../../src/query/values/group-values.ts';
 import { compileSpanCondition } from '../../../src/query/filter/span-matcher.ts';
 import { maxGroupValueCharacters, parseGroupKey } from '../../../src/query/language/group-key.ts';
 import type { ValueTest } from '../../../src/query/language/query.ts';
-import { AttributeNumberReader } from '../../../src/query/measure/attribute-numbers.ts';
+import { AttributeNumberReader } from '../../../src/query/values/attribute-numbers.ts';
 import { PlainForm } from '../../../src/query/vector/part-classes.ts';
 import { compileValueTest } from '../../../src/query/vector/value-test.ts';
 import { maybe, no, rejected, unresolved, yes } from '../../../src/query/vector/vector-constants.ts';

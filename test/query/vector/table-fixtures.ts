@@ -1,14 +1,14 @@
 /** Random spans in a `MeasureTable`, and the naive tallies with which tests compare it. */
 import { onTestFinished } from 'vitest';
 import { parseMeasure } from '../../../src/common/measures.ts';
-import type { SpanGroupValues } from '../../../src/query/aggregate/group-values.ts';
+import type { SpanGroupValues } from '../../../src/query/values/group-values.ts';
 import { everySpan } from '../../../src/query/language/query.ts';
-import { hashText } from '../../../src/query/measure/distinct-sketch.ts';
-import type { MeasureRequest } from '../../../src/query/measure/group-ranking.ts';
+import { hashText } from '../../../src/query/accumulators/distinct-sketch.ts';
+import type { MeasureRequest } from '../../../src/query/measure/report/group-ranking.ts';
 import { planMeasures } from '../../../src/query/measure/measure-plan.ts';
 import { MeasureTable } from '../../../src/query/measure/measure-table.ts';
-import type { Amount, NumberSummary } from '../../../src/query/measure/number-summary.ts';
-import { Tally } from '../../../src/query/measure/tally.ts';
+import type { Amount, NumberSummary } from '../../../src/query/accumulators/number-summary.ts';
+import { Tally } from '../../../src/query/accumulators/tally.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import { createList, unusualTexts } from './kernel-fixtures.ts';
 

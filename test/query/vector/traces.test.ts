@@ -1,6 +1,6 @@
 /** The operators on traces agree with a Map, and with the fingerprints and partitions of JavaScript. */
 import { expect, test, vi } from 'vitest';
-import { isInPartition } from '../../../src/query/keys/key-partition.ts';
+import { isInPartition } from '../../../src/query/budget/key-partition.ts';
 import { TraceIdSet } from '../../../src/query/tasks/trace-id-set.ts';
 import { none } from '../../../src/query/vector/operators.ts';
 import { PlainForm } from '../../../src/query/vector/part-classes.ts';

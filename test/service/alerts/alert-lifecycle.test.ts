@@ -6,7 +6,7 @@ import { isAlertDelta, minFormatLevelForAlertDeltas, supportedFormatLevels } fro
 import { restoreBackup } from '../../../src/recovery/restore-backup.ts';
 import { ControlProposer } from '../../../src/replication/replica/control-proposer.ts';
 import { AlertLog } from '../../../src/service/alerts/alert-log.ts';
-import { OpenBlockCache } from '../../../src/query/scan/block-cache.ts';
+import { OpenBlockCache } from '../../../src/query/spans/block-cache.ts';
 import { StatisticsService } from '../../../src/service/statistics.ts';
 import { bootPlatform, createBackup, startSingleNode } from '../../recovery/simulated-recovery.ts';
 import { SimDiskState } from '../../sim/platform/disk-state.ts';

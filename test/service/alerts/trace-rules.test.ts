@@ -7,7 +7,7 @@ import { restoreBackup } from '../../../src/recovery/restore-backup.ts';
 import { dayMs, hourMs } from '../../../src/common/units.ts';
 import type { Clock } from '../../../src/platform/clock.ts';
 import { sleep } from '../../../src/platform/timers.ts';
-import { OpenBlockCache } from '../../../src/query/scan/block-cache.ts';
+import { OpenBlockCache } from '../../../src/query/spans/block-cache.ts';
 import { SpanScan } from '../../../src/query/scan/span-scan.ts';
 import { minFormatLevelForAlerts, supportedFormatLevels } from '../../../src/raft/format-level.ts';
 import { asIndex } from '../../../src/raft/types.ts';

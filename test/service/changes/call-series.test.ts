@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { minuteMs } from '../../../src/common/units.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
-import { getStepsEndMs, type TimeSteps } from '../../../src/query/scan/time-steps.ts';
+import { getStepsEndMs, type TimeSteps } from '../../../src/query/time/time-steps.ts';
 import { type ChangeReads, countSpans } from '../../../src/service/changes/call-series.ts';
 
 const range = { start: 29_968_179, end: 29_968_179 + 44 };

@@ -11,7 +11,7 @@ import { minuteMs } from '../../../src/common/units.ts';
 import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import type { ServiceSet } from '../../../src/otlp/services.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
-import { allTime } from '../../../src/query/time-range.ts';
+import { allTime } from '../../../src/query/time/time-range.ts';
 import { FrameSampler } from '../../../src/service/changes/frame-sampler.ts';
 import type { WatchedSpan } from '../../../src/service/changes/watched-span.ts';
 import type { ExportSource } from '../../../src/service/ingest.ts';

@@ -13,7 +13,7 @@ import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { runSync } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
-import { visitBlockSpans } from '../../../src/query/scan/block-spans.ts';
+import { visitBlockSpans } from '../../../src/query/spans/block-spans.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import { BankRound, roundStartMs } from './bank-round.ts';

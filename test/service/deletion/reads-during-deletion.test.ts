@@ -5,7 +5,7 @@
 import { expect, test } from 'vitest';
 import type { Mode } from '../../../src/raft/types.ts';
 import { serviceGrouping } from '../../../src/query/statistics/call-rates.ts';
-import { createStepsBetween } from '../../../src/query/scan/time-steps.ts';
+import { createStepsBetween } from '../../../src/query/time/time-steps.ts';
 import { makeTraceId } from '../../store/export-fixtures.ts';
 import { type ClusterNode, createSingleSpanExport, StoreCluster } from '../store-cluster.ts';
 

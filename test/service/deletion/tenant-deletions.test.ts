@@ -6,7 +6,7 @@ import { BackupPurger } from '../../../src/recovery/backup-purger.ts';
 import { dropHoldsOnDeletedTraces } from '../../../src/recovery/inherited-archive.ts';
 import { restoreBackup } from '../../../src/recovery/restore-backup.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
-import { allTime } from '../../../src/query/time-range.ts';
+import { allTime } from '../../../src/query/time/time-range.ts';
 import { minFormatLevelForTenants } from '../../../src/raft/format-level.ts';
 import { asIndex, asNodeId, emptyLog } from '../../../src/raft/types.ts';
 import { FilteredLog } from '../../../src/replication/filtered-log.ts';

@@ -9,7 +9,7 @@ import { DeletionSearchPlan } from '../../../src/service/deletion/search-plan.ts
 import { limits } from '../../../src/common/limits.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { canSearchAsSet } from '../../../src/query/search/trace-set-search.ts';
-import { allTime } from '../../../src/query/time-range.ts';
+import { allTime } from '../../../src/query/time/time-range.ts';
 import {
   type DeletionCriteria,
   type DeletionSearchService,

@@ -3,7 +3,7 @@ import { beforeAll, expect, test, vi } from 'vitest';
 import { nsPerMinute } from '../../../src/common/units.ts';
 import { groupSpans } from '../../../src/query/statistics/grouped-spans.ts';
 import type { ReadView } from '../../../src/query/read-view.ts';
-import { computeCompleteFromMs } from '../../../src/query/scan/rollups.ts';
+import { computeCompleteFromMs } from '../../../src/query/rollups/rollups.ts';
 import { type BaseMetric, listBaseMetrics, type MetricResult, SpanMetric } from '../../../src/query/traceql/metrics.ts';
 import { parseTraceql } from '../../../src/query/traceql/parse.ts';
 import { EngineCluster, packingNode } from './engine-cluster.ts';

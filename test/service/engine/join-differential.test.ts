@@ -4,17 +4,17 @@
  */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { KiB, MiB, minuteMs, nsPerMinute, nsPerMs } from '../../../src/common/units.ts';
-import { AggregatorSink } from '../../../src/query/aggregate/aggregator-sink.ts';
+import { AggregatorSink } from '../../../src/query/aggregators/aggregator-sink.ts';
 import { LocalJoinSource } from '../../../src/query/join/local-source.ts';
 import { scanMatchingSpans } from '../../../src/query/join/scan-matching-spans.ts';
-import { MemoryBudget } from '../../../src/query/keys/memory-budget.ts';
+import { MemoryBudget } from '../../../src/query/budget/memory-budget.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
 import { getPrimarySpanCondition } from '../../../src/query/language/query-rewrites.ts';
 import type { TraceCondition } from '../../../src/query/language/query.ts';
-import { toStepGrid } from '../../../src/query/scan/step-grid.ts';
-import { createStepsWithin } from '../../../src/query/scan/time-steps.ts';
+import { toStepGrid } from '../../../src/query/time/step-grid.ts';
+import { createStepsWithin } from '../../../src/query/time/time-steps.ts';
 import { histogramAggregation } from '../../../src/query/statistics/span-histogram.ts';
-import { allTime } from '../../../src/query/time-range.ts';
+import { allTime } from '../../../src/query/time/time-range.ts';
 import type { TraceReadApi } from '../../../src/service/trace-store.ts';
 import type { NaiveSpan } from '../../query/naive-search.ts';
 import { generateSpanCondition, generateTraceCondition } from '../../query/random-query.ts';

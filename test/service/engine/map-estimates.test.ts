@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { nsPerMinute } from '../../../src/common/units.ts';
-import type { ServiceMapResult } from '../../../src/query/analysis/service-map-builder.ts';
+import type { ServiceMapResult } from '../../../src/query/service-map/service-map-builder.ts';
 import type { NaiveSpan } from '../../query/naive-search.ts';
 import type { PlainAttributes } from '../../support/json-logs.ts';
 import type { ClusterNode } from '../store-cluster.ts';

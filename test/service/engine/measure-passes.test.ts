@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { AggregateResponse } from '../../../src/common/aggregate-response.ts';
 import { KiB } from '../../../src/common/units.ts';
-import { QueryProgress } from '../../../src/query/progress.ts';
+import { QueryProgress } from '../../../src/query/budget/progress.ts';
 import { measureSpans } from '../../../src/service/measure-spans.ts';
 import type { StatisticsService } from '../../../src/service/statistics.ts';
 import { EngineCluster, inMemoryNode } from './engine-cluster.ts';

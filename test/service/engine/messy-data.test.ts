@@ -9,7 +9,7 @@ import { everySpan } from '../../../src/query/language/query.ts';
 import { hasAttribute } from '../../../src/query/language/record-condition.ts';
 import type { ReadView } from '../../../src/query/read-view.ts';
 import { scanSpans } from '../../../src/query/scan/span-scan.ts';
-import { createStepsWithin } from '../../../src/query/scan/time-steps.ts';
+import { createStepsWithin } from '../../../src/query/time/time-steps.ts';
 import { countCalls, serviceGrouping } from '../../../src/query/statistics/call-rates.ts';
 import { TraceIdSet } from '../../../src/query/tasks/trace-id-set.ts';
 import { asIndex } from '../../../src/raft/types.ts';

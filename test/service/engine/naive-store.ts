@@ -1,7 +1,7 @@
 /** The oracle of the differential test: a list of distinct spans, which it evaluates one by one. */
 import type { ReadAccess } from '../../../src/otlp/services.ts';
 import type { SpanCondition, TraceCondition } from '../../../src/query/language/query.ts';
-import type { TimeRangeNs } from '../../../src/query/time-range.ts';
+import type { TimeRangeNs } from '../../../src/query/time/time-range.ts';
 import {
   getSpanService,
   matchesSpanCondition,

@@ -1,12 +1,12 @@
 /** Builds simple spans, and counts them in each way that the scan engine offers. */
 import type { CountAccuracy } from '../../../src/common/api-types.ts';
 import { minuteMs, nsPerMinute } from '../../../src/common/units.ts';
-import { getMaxDuplicates } from '../../../src/query/aggregate/count-bounds.ts';
+import { getMaxDuplicates } from '../../../src/query/count-bounds.ts';
 import type { SpanGroupsResult } from '../../../src/query/statistics/grouped-spans.ts';
 import { sumCounts } from '../../../src/query/counts.ts';
 import { parseGroupKey } from '../../../src/query/language/group-key.ts';
 import { everySpan } from '../../../src/query/language/query.ts';
-import { createStepsWithin } from '../../../src/query/scan/time-steps.ts';
+import { createStepsWithin } from '../../../src/query/time/time-steps.ts';
 import type { NaiveSpan } from '../../query/naive-search.ts';
 import { type PlainAttributes, toKeyValues } from '../../support/json-logs.ts';
 import type { ClusterNode } from '../store-cluster.ts';

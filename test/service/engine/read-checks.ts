@@ -20,11 +20,11 @@ import {
   type StringTest,
   type TraceCondition,
 } from '../../../src/query/language/query.ts';
-import type { MeasureRequest } from '../../../src/query/measure/group-ranking.ts';
+import type { MeasureRequest } from '../../../src/query/measure/report/group-ranking.ts';
 import { MeasureTable } from '../../../src/query/measure/measure-table.ts';
-import { createStepsWithin, type TimeSteps } from '../../../src/query/scan/time-steps.ts';
+import { createStepsWithin, type TimeSteps } from '../../../src/query/time/time-steps.ts';
 import type { SpanSeries } from '../../../src/query/statistics/grouped-spans.ts';
-import { type TimeRangeNs, toTimeRangeNs } from '../../../src/query/time-range.ts';
+import { type TimeRangeNs, toTimeRangeNs } from '../../../src/query/time/time-range.ts';
 import { type BaseMetric, listBaseMetrics } from '../../../src/query/traceql/metrics.ts';
 import { parseTraceql } from '../../../src/query/traceql/parse.ts';
 import { measureSpans } from '../../../src/service/measure-spans.ts';

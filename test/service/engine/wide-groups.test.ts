@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest';
 import { MiB } from '../../../src/common/units.ts';
 import { runSync } from '../../../src/platform/executor.ts';
-import { allKeys } from '../../../src/query/keys/key-partition.ts';
-import { MemoryBudget } from '../../../src/query/keys/memory-budget.ts';
+import { allKeys } from '../../../src/query/budget/key-partition.ts';
+import { MemoryBudget } from '../../../src/query/budget/memory-budget.ts';
 import { type MeasureQuery, planMeasures } from '../../../src/query/measure/measure-plan.ts';
 import { MeasureTable } from '../../../src/query/measure/measure-table.ts';
 import { encodeTable, mergeEncodedTable } from '../../../src/query/measure/table-encoding.ts';

@@ -7,7 +7,7 @@ import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { everySpan } from '../../../src/query/language/query.ts';
 import { SpanScan } from '../../../src/query/scan/span-scan.ts';
 import { assembleSpansTask } from '../../../src/query/tasks/scan-tasks.ts';
-import { allTime } from '../../../src/query/time-range.ts';
+import { allTime } from '../../../src/query/time/time-range.ts';
 import { findWorkerTask } from '../../../src/worker-tasks.ts';
 import { getPackingStatus } from '../packing-cluster.ts';
 import { EngineCluster, inMemoryNode, type NodeSettings, openNode, packingNode } from './engine-cluster.ts';

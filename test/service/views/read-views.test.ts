@@ -9,7 +9,7 @@ import type { ReadContext } from '../../../src/service/views/consistency.ts';
 import { bytesField, fixed64Field, messageField } from '../../support/protobuf-writer.ts';
 import { type RollupCountsByKey, IndexedNode, nowMs, sumRollups } from '../../store/index/indexed-node.ts';
 import { Visibility } from '../../../src/query/visibility.ts';
-import type { TimeRangeNs } from '../../../src/query/time-range.ts';
+import type { TimeRangeNs } from '../../../src/query/time/time-range.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { ReadResources } from '../../../src/service/read-resources.ts';
 import { ReadViewFactory } from '../../../src/service/views/read-views.ts';

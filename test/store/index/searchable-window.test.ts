@@ -1,6 +1,6 @@
 /** The index windows that a search reads. Rules are defined in docs/protocol.md. */
 import { describe, expect, test } from 'vitest';
-import { getStartUpperBound } from '../../../src/query/time-range.ts';
+import { getStartUpperBound } from '../../../src/query/time/time-range.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import { addRecordChecksum, filterKey, timesKey } from '../../../src/store/index/index-records.ts';
 import { unlimited } from '../../../src/platform/semaphore.ts';

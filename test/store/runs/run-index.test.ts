@@ -4,7 +4,7 @@ import { kindTag, nameTag, statusTag } from '../../../src/otlp/span-fields.ts';
 import { runSync, synchronousExecutor } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { runWaitingJob, type WaitingJob, waitFor } from '../../../src/platform/waiting-job.ts';
-import { findGridStep, localizeGrid, type StepGrid } from '../../../src/query/scan/step-grid.ts';
+import { findGridStep, localizeGrid, type StepGrid } from '../../../src/query/time/step-grid.ts';
 import type { Kernel } from '../../../src/query/vector/kernel.ts';
 import { PackPart } from '../../../src/query/vector/pack-part.ts';
 import { ColumnUnavailableError, Fields, type Part } from '../../../src/query/vector/part.ts';

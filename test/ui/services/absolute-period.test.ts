@@ -1,6 +1,6 @@
 /** Tests the statistics of a period that starts or ends within a time step. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { createDefaultSteps, createStepsWithin } from '../../../src/query/scan/time-steps.ts';
+import { createDefaultSteps, createStepsWithin } from '../../../src/query/time/time-steps.ts';
 import { toMs, toNs } from '../../../ui/format.ts';
 import { getPeriod, type ViewPeriod } from '../../../ui/shared/period.ts';
 import { fetchMap } from '../../../ui/views/map/service-map.ts';

@@ -7,7 +7,7 @@ export function mix32(value: u32): u32 {
   return bits ^ (bits >> 16);
 }
 
-/** See `isInPartition` in keys/key-partition.ts. */
+/** See `isInPartition` in budget/key-partition.ts. */
 @inline
 export function isInPartition(hash: u32, index: u32, count: u32): bool {
   return count == 1 || (mix32(hash) >> 1) % count == index;
@@ -34,7 +34,7 @@ export function computeFingerprint(id: usize): u64 {
   return (<u64>(mix32(high) >> 16) << 32) | mix32(low);
 }
 
-// `hashText` in measure/distinct-sketch.ts, over the UTF-16 code units of a text. Its state is two 32-bit words.
+// `hashText` in accumulators/distinct-sketch.ts, over the UTF-16 code units of a text. Its state is two 32-bit words.
 
 export const initialTextState: u64 = 0x6c0789652545f491;
 

@@ -1,5 +1,5 @@
 /**
- * Selects the top groups of a table that has no steps and no lists, in the order of measure/group-ranking.ts. The host
+ * Selects the top groups of a table that has no steps and no lists, in the order of measure/report/group-ranking.ts. The host
  * ranks the rows whose value a double cannot decide.
  */
 import {

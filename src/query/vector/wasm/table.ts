@@ -41,7 +41,7 @@ export class Amount {
   details: usize;
 }
 
-/** A KMV sketch (see measure/distinct-sketch.ts). Its samples are hashes, which may repeat until it is compacted. */
+/** A KMV sketch (see accumulators/distinct-sketch.ts). Its samples are hashes, which may repeat until it is compacted. */
 @unmanaged
 export class Sketch extends Samples {
   /** Larger hashes cannot be among the smallest. */

@@ -7,7 +7,7 @@ import { type Gap, mergeGaps, toFaultGaps } from '../../../common/gaps.ts';
 import { hourMs, minuteMs } from '../../../common/units.ts';
 import type { ReadView } from '../../../query/read-view.ts';
 import type { SearchOptions } from '../../../query/search/search.ts';
-import type { TimeRangeNs } from '../../../query/time-range.ts';
+import type { TimeRangeNs } from '../../../query/time/time-range.ts';
 import type { RangeCoverage } from '../../range-coverage.ts';
 import { estimateArchiveScan } from '../archive-finder.ts';
 import { createStaleSnapshotError } from '../../views/long-query.ts';

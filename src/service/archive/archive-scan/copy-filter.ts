@@ -13,8 +13,8 @@ import { sortAttributes } from '../../../otlp/attribute-order.ts';
 import { span as spanSchema } from '../../../otlp/schema.ts';
 import { computeSpanIdentity, sortScopeAttributes } from '../../../otlp/trace-merge.ts';
 import { decodeServiceName } from '../../../query/filter/string-predicates.ts';
-import { computeSpanKey } from '../../../query/scan/block-spans.ts';
-import { intersectTimeRanges, type TimeRangeNs } from '../../../query/time-range.ts';
+import { computeSpanKey } from '../../../query/spans/block-spans.ts';
+import { intersectTimeRanges, type TimeRangeNs } from '../../../query/time/time-range.ts';
 import type { BlockScope } from '../../../store/blocks/scope-table.ts';
 
 interface Version {

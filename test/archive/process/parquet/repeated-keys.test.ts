@@ -12,7 +12,7 @@ import { encodeSpansAsExport, encodeSpanFields, traceIdA } from '../../../otlp/b
 import { createTestDirectory } from '../../../support/fixtures.ts';
 import { bytesField, messageField } from '../../../support/protobuf-writer.ts';
 import { buildBlock, toSpanBatches } from '../block-fixtures.ts';
-import { allTime } from '../../../../src/query/time-range.ts';
+import { allTime } from '../../../../src/query/time/time-range.ts';
 
 const attribute = (field: number, key: string, value: string): Buffer =>
   messageField(field, [bytesField(1, key), messageField(2, [bytesField(1, value)])]);

@@ -1,0 +1,60 @@
+/** Selects the top groups of an aggregation without sorting all of them. Groups without a value come last. */
+import { compareStrings } from '../../merge.ts';
+import type { MeasureQuery } from '../measure-plan.ts';
+import type { ExactNumber } from '../../accumulators/number-summary.ts';
+
+export const defaultGroupLimit = 10;
+
+export interface MeasureRequest extends MeasureQuery {
+  /** The position of the measure that ranks the groups. Defaults to the first. */
+  readonly sortPosition?: number;
+  readonly order?: 'desc' | 'asc';
+  readonly limit?: number;
+  /** The zone that the response names. */
+  readonly timeZone?: string | undefined;
+  /** Whether large distinct counts are estimated, which needs little memory. */
+  readonly isEstimate?: boolean;
+}
+
+interface RankedGroup {
+  readonly id: string;
+  readonly value: ExactNumber | null;
+}
+
+export class GroupRanking {
+  groupCount = 0;
+  readonly limit: number;
+  /** 1 for an ascending order, and -1 for a descending one. */
+  readonly direction: number;
+  #top: RankedGroup[] = [];
+  /** No group that ranks below this one can be listed. */
+  #cutoff: RankedGroup | undefined;
+
+  constructor({ order = 'desc', limit = defaultGroupLimit }: MeasureRequest) {
+    this.limit = limit;
+    this.direction = order === 'asc' ? 1 : -1;
+  }
+
+  /** Each group must be added only once. */
+  add(group: RankedGroup): void {
+    this.groupCount += 1;
+    if (this.#cutoff !== undefined && this.#compare(group, this.#cutoff) > 0) return;
+    if (this.#top.push(group) >= 2 * this.limit) this.#cutoff = this.#truncate().at(-1);
+  }
+
+  listTopIds(): string[] {
+    return this.#truncate().map(({ id }) => id);
+  }
+
+  #truncate(): RankedGroup[] {
+    return (this.#top = this.#top.toSorted(this.#compare).slice(0, this.limit));
+  }
+
+  readonly #compare = (a: RankedGroup, b: RankedGroup): number =>
+    compareValues(a.value, b.value, this.direction) || compareStrings(a.id, b.id);
+}
+
+function compareValues(a: ExactNumber | null, b: ExactNumber | null, direction: number): number {
+  if (a === null || b === null) return Number(a === null) - Number(b === null);
+  return a < b ? -direction : a > b ? direction : 0;
+}

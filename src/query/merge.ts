@@ -1,0 +1,106 @@
+/**
+ * Fields that several results share, and helpers to merge the results of a gateway's cells. Each export is stored in
+ * exactly one cell, so span counts add up.
+ */
+import type { CountAccuracy } from '../common/api-types.ts';
+import { addToBucket, sumCounts } from './counts.ts';
+import type { Sample } from './scan/sample.ts';
+
+/** `more` is present if the result omits something. */
+export interface MoreFlag {
+  readonly more?: true;
+}
+
+export interface RollupCoverage extends MoreFlag {
+  /** The time in ms from which the result is complete, or null if it is complete for the whole range. */
+  readonly summarisedFrom: number | null;
+}
+
+export interface SampleCoverage extends MoreFlag {
+  readonly sample: Sample;
+}
+
+export const toMoreFlag = (hasMore: boolean): MoreFlag => (hasMore ? { more: true } : {});
+
+export const mergeMoreFlags = (results: readonly MoreFlag[], isTruncated = false): MoreFlag =>
+  toMoreFlag(isTruncated || results.some(({ more }) => more === true));
+
+export function mergeSummarisedFrom(results: readonly RollupCoverage[]): number | null {
+  const completeFromTimesMs = results.flatMap(({ summarisedFrom }) => summarisedFrom ?? []);
+  return completeFromTimesMs.length === 0 ? null : Math.max(...completeFromTimesMs);
+}
+
+/**
+ * Merges the progress of several reads that search newest first. Returns the time back to which all of them have
+ * searched, or null if all are complete.
+ */
+export const mergeProgress = (searchedToNs: readonly (bigint | null)[]): bigint | null =>
+  searchedToNs.reduce((a, b) => (a === null || (b !== null && b > a) ? b : a), null);
+
+/** Sums the numbers of blocks that were read (`blocks`) and of all blocks in the time range (`of`). */
+export const mergeSamples = (results: readonly SampleCoverage[]): Sample => ({
+  blocks: sumCounts(results.map(({ sample }) => sample.blocks)),
+  of: sumCounts(results.map(({ sample }) => sample.of)),
+});
+
+/** Merges the sample sizes of the cells that sampled. The other cells do not report their number of blocks. */
+export function mergeOptionalSamples(results: readonly Partial<SampleCoverage>[]): { readonly sample?: Sample } {
+  const sampledResults = results.flatMap(({ sample }) => (sample === undefined ? [] : [{ sample }]));
+  return sampledResults.length === 0 ? {} : { sample: mergeSamples(sampledResults) };
+}
+
+export function addCounts(a: readonly number[], b: readonly number[]): number[] {
+  const sum = [...a];
+  for (const [index, count] of b.entries()) addToBucket(sum, index, count);
+  return sum;
+}
+
+export const addHistogramsByStep = (a: readonly (readonly number[])[], b: readonly (readonly number[])[]): number[][] =>
+  a.map((buckets, step) => addCounts(buckets, b[step] ?? []));
+
+/** Combines the items that have the same key, in order of first appearance. */
+export function mergeByKey<Item>(
+  items: readonly Item[],
+  toKey: (item: Item) => string,
+  combine: (a: Item, b: Item) => Item,
+): Item[] {
+  return Array.from(Map.groupBy(items, toKey).values(), (group) => group.reduce((a, b) => combine(a, b)));
+}
+
+/** Orders by UTF-16 code unit, independent of the locale. */
+export const compareStrings = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
+
+interface CellCount {
+  readonly counts: readonly number[];
+  /** Nodes before version 0.4.0 report only `sample`. */
+  readonly counted?: CountAccuracy;
+  readonly sample?: Sample;
+}
+
+/**
+ * Merges the accuracy of the cells' counts. Bounds are summed. Sampled fractions (`share`) are averaged, weighted by
+ * each cell's span count.
+ */
+export function mergeCountAccuracy(results: readonly CellCount[]): CountAccuracy {
+  const cells = results.map(({ counts, sample, counted = toCountAccuracy(sample) }) => {
+    const spanCount = sumCounts(counts);
+    const bounds =
+      typeof counted === 'object' && 'atLeast' in counted ? counted : { atLeast: spanCount, atMost: spanCount };
+    const share = typeof counted === 'object' && 'share' in counted ? counted.share : 1;
+    return { spans: spanCount, share, ...bounds };
+  });
+  const spanCount = sumCounts(cells.map((cell) => cell.spans));
+  const sampledFractions = cells.map(({ share }) => share);
+  if (sampledFractions.some((share) => share < 1))
+    return {
+      share:
+        spanCount === 0
+          ? Math.min(...sampledFractions)
+          : sumCounts(cells.map((cell) => cell.spans * cell.share)) / spanCount,
+    };
+  const [atLeast, atMost] = [sumCounts(cells.map((cell) => cell.atLeast)), sumCounts(cells.map((cell) => cell.atMost))];
+  return results.every(({ counted = 'all' }) => counted === 'all') ? 'all' : { atLeast, atMost };
+}
+
+const toCountAccuracy = (sample: Sample | undefined): CountAccuracy =>
+  sample === undefined ? 'all' : { share: sample.blocks / Math.max(1, sample.of) };

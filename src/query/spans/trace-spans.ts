@@ -1,0 +1,195 @@
+/**
+ * Reads the deduplicated spans of one trace: the same spans that a lookup returns, but not assembled into a response.
+ * Log records are joined to their spans. A placeholder for a missing span has the scope of its records, so
+ * `isRecordScope` identifies it.
+ */
+import { spanIdBytes, traceIdBytes } from '../../otlp/constants.ts';
+import { type JoinedSpan, RecordJoiner } from '../../otlp/logs/record-joiner.ts';
+import { isRecordScope } from '../../otlp/logs/stored-record.ts';
+import { SpanCollection } from '../../otlp/span-collection.ts';
+import { SpanFields } from '../../otlp/span-fields.ts';
+import { collectSpans, groupByScope } from '../../otlp/trace-merge.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
+import { PackedBlock } from '../../store/packs/packed-block.ts';
+import { getUint32 } from '../../store/record.ts';
+import { registerJoinedSpan } from '../records/joined-records.ts';
+import type { BlockAddress, ReadView } from '../read-view.ts';
+import { Visibility } from '../visibility.ts';
+import { type StoredSpan, visitTraceSpans } from './block-spans.ts';
+import type { OpenBlock, OpenBlockCache } from './block-cache.ts';
+import { scanConcurrency } from '../scan/candidate-blocks.ts';
+import type { SpanSlice } from './span-slice.ts';
+
+const spansPerYield = 256;
+
+/**
+ * Reads the data that holds a trace: from `view.remote` if there is one, otherwise the last `maxBlocks` of its blocks.
+ * Resolves with a job that extracts the visible spans.
+ */
+export async function readTraceSpans(
+  view: ReadView,
+  traceId: Uint8Array,
+  cache: OpenBlockCache,
+  maxBlocks = Infinity,
+): Promise<Generator<void, SpanSlice[], void>> {
+  const { remote } = view;
+  const visibility = view.visibility.select('both');
+  if (remote !== undefined) return extractFromMessages(await remote.read(traceId), traceId, visibility);
+  const addresses = await findNewestBlocks(view, traceId, cache, maxBlocks);
+  const collected: CollectedSpans = { spans: [], records: [], spanIdHashes: new Set() };
+  const blocks: OpenBlock[] = [];
+  for (let offset = 0; offset < addresses.length; offset += scanConcurrency) {
+    // A packed block retains its whole pack, and a long trace can have spans in thousands of packs.
+    if (blocks.some((block) => block instanceof PackedBlock))
+      await view.executor.run(collectFromBlocks(blocks.splice(0), traceId, visibility, collected));
+    const batch = addresses
+      .slice(offset, offset + scanConcurrency)
+      .map(({ source, index }) => cache.open(source, index));
+    for (const block of await Promise.all(batch)) if (block !== null) blocks.push(block);
+  }
+  return extractFromBlocks(blocks, traceId, visibility, collected);
+}
+
+/** Returns the blocks oldest first. Blocks in which the trace has only hidden spans do not count toward `maxBlocks`. */
+async function findNewestBlocks(
+  view: ReadView,
+  traceId: Uint8Array,
+  cache: OpenBlockCache,
+  maxBlocks: number,
+): Promise<readonly BlockAddress[]> {
+  const addresses = await view.findBlocks(traceId);
+  if (addresses.length <= maxBlocks || !view.visibility.isRestricted) return addresses.slice(-maxBlocks);
+  const visibility = view.visibility.select('both');
+  const selected: BlockAddress[] = [];
+  for (const address of addresses.toReversed()) {
+    const block = await cache.open(address.source, address.index);
+    if (block === null) continue;
+    let visibleCount = 0;
+    await view.executor.run(visitTraceSpans(block, { traceId, visibility }, () => void (visibleCount += 1)));
+    if (visibleCount > 0 && selected.push(address) === maxBlocks) break;
+  }
+  return selected.toReversed();
+}
+
+interface CollectedSpans {
+  readonly spans: SpanSlice[];
+  readonly records: SpanSlice[];
+  readonly spanIdHashes: Set<number>;
+}
+
+function* collectFromBlocks(
+  blocks: readonly OpenBlock[],
+  traceId: Uint8Array,
+  visibility: Visibility,
+  { spans, records, spanIdHashes }: CollectedSpans,
+): Generator<void, void, void> {
+  const collect = ({ scope, bytes, fields: { start, end, spanIdOffset } }: StoredSpan): void => {
+    if (isRecordScope(scope)) return void records.push({ scope, bytes, start, end });
+    // 52 bits of the ID. A collision only costs time: the merge below compares whole IDs.
+    const high = getUint32(bytes, spanIdOffset);
+    spanIdHashes.add(((high >>> 12) ^ (high & 0xfff)) * 2 ** 32 + getUint32(bytes, spanIdOffset + 4));
+    spans.push({ scope, bytes, start, end });
+  };
+  for (const block of blocks) yield* visitTraceSpans(block, { traceId, visibility }, collect);
+}
+
+/** `collected` holds the spans of the blocks that precede `blocks`. */
+function* extractFromBlocks(
+  blocks: readonly OpenBlock[],
+  traceId: Uint8Array,
+  visibility: Visibility,
+  collected: CollectedSpans,
+): Generator<void, SpanSlice[], void> {
+  yield* collectFromBlocks(blocks, traceId, visibility, collected);
+  const { spans, records, spanIdHashes } = collected;
+  if (spanIdHashes.size === spans.length) return records.length === 0 ? spans : yield* joinSlices(spans, records);
+  // Spans with the same ID may be resent copies. Only the merge that lookups use can distinguish them.
+  const collection = new SpanCollection();
+  const fields = new SpanFields();
+  for (const { scope, bytes, start, end } of spans) {
+    fields.read(bytes, start, end);
+    collection.addCopy(scope, bytes, fields);
+    if (collection.length % spansPerYield === 0) yield;
+  }
+  return yield* joinSlices(yield* deduplicate(collection), records);
+}
+
+/** Deduplicates and joins the stored spans and log records of one trace. */
+export function assembleTrace(slices: readonly SpanSlice[]): Generator<void, SpanSlice[], void> {
+  const { spans = [], records = [] } = Object.groupBy(slices, ({ scope }) =>
+    isRecordScope(scope) ? 'records' : 'spans',
+  );
+  return extractFromBlocks([], new Uint8Array(0), Visibility.all, { spans, records, spanIdHashes: new Set() });
+}
+
+/** Extracts the visible spans of a trace from the TracesData messages of a gateway's cells. */
+export function* extractFromMessages(
+  messages: readonly Uint8Array[],
+  traceId: Uint8Array,
+  visibility: Visibility,
+): Generator<void, SpanSlice[], void> {
+  const slices = yield* deduplicate(
+    yield* collectSpans(messages, traceId, visibility.select('both').allowsScope, 'first-name'),
+  );
+  const { spans = [], records = [] } = Object.groupBy(slices, ({ scope }) =>
+    isRecordScope(scope) ? 'records' : 'spans',
+  );
+  return yield* joinSlices(spans, records);
+}
+
+function* joinSlices(spans: SpanSlice[], records: readonly SpanSlice[]): Generator<void, SpanSlice[], void> {
+  if (records.length === 0) return spans;
+  const joiner = new RecordJoiner({ mergesExceptions: false });
+  for (const { scope, bytes, start, end } of records) {
+    joiner.add(scope, bytes.subarray(start, end));
+    yield;
+  }
+  const fields = new SpanFields();
+  const joinedSpans: SpanSlice[] = [];
+  for (const span of spans) {
+    fields.read(span.bytes, span.start, span.end);
+    joinedSpans.push(joinSpan(joiner, span.scope, span.bytes, fields) ?? span);
+    if (joinedSpans.length % spansPerYield === 0) yield;
+  }
+  for (const placeholder of joiner.createPlaceholders()) {
+    joinedSpans.push(toSlice(placeholder));
+    yield;
+  }
+  return joinedSpans;
+}
+
+/** Returns a copy of the span that includes its records, or null if it has none. */
+export function joinSpan(
+  joiner: Pick<RecordJoiner, 'join'>,
+  scope: BlockScope,
+  bytes: Buffer,
+  fields: SpanFields,
+): SpanSlice | null {
+  const { start, end, traceIdOffset, spanIdOffset } = fields;
+  const joinedSpan = joiner.join(
+    scope,
+    bytes.subarray(start, end),
+    bytes.subarray(traceIdOffset, traceIdOffset + traceIdBytes),
+    bytes.subarray(spanIdOffset, spanIdOffset + spanIdBytes),
+  );
+  return joinedSpan && toSlice(joinedSpan);
+}
+
+const toSlice = (joined: JoinedSpan): SpanSlice => ({
+  scope: joined.scope,
+  bytes: registerJoinedSpan(joined),
+  start: 0,
+  end: joined.span.length,
+});
+
+function* deduplicate(collection: SpanCollection): Generator<void, SpanSlice[], void> {
+  const resources = yield* groupByScope(collection);
+  return resources.flat().flatMap(({ scope, rows }) =>
+    rows.map((row) => ({
+      scope,
+      bytes: collection.getSlice(row),
+      start: collection.start[row] as number,
+      end: collection.end[row] as number,
+    })),
+  );
+}

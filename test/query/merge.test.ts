@@ -1,0 +1,72 @@
+/**
+ * Merging the aggregation results of several cells. A result's `counted` field gives its accuracy: `all` if exact,
+ * otherwise lower and upper bounds, or the sampled `share` of the spans.
+ */
+import { expect, test } from 'vitest';
+import { mergeDurations, toSingleValueHistogram } from '../../src/common/duration-histogram.ts';
+import { mergeAttributeNames } from '../../src/query/statistics/attribute-names.ts';
+import { groupAggregation } from '../../src/query/statistics/grouped-spans.ts';
+import { mergeCountAccuracy } from '../../src/query/merge.ts';
+import { type CallSeries, mergeRates } from '../../src/query/statistics/call-rates.ts';
+import type { CountAccuracy } from '../../src/common/api-types.ts';
+import { createSingleStep } from '../../src/query/time/time-steps.ts';
+
+test("orders an attribute's types as a single node does, regardless of the order of the cells", () => {
+  const cells = [['integer'], ['bool', 'text'], ['integer', 'double']].map((types) => ({
+    attributes: [{ name: 'size', types }],
+    summarisedFrom: null,
+  }));
+  for (const order of [cells, cells.toReversed()])
+    expect(mergeAttributeNames(order).attributes).toEqual([
+      { name: 'size', types: ['text', 'integer', 'double', 'bool'] },
+    ]);
+});
+
+test('merges duration histograms as if one cell had counted all spans', () => {
+  const createSeries = (...ns: readonly number[]): CallSeries => ({
+    name: 'cart',
+    calls: [ns.length],
+    errors: [0],
+    durations: [[]],
+    fineDurations: [mergeDurations(ns.map(toSingleValueHistogram))],
+  });
+  const cell = (series: CallSeries) => ({ series: [series], counted: 'all' as const, summarisedFrom: null });
+  const [firstDurations, secondDurations] = [
+    [3e6, 120e6, 5],
+    [300e6, 3e6],
+  ] as const;
+  const { series } = mergeRates([cell(createSeries(...firstDurations)), cell(createSeries(...secondDurations))]);
+  expect(series).toEqual([createSeries(...firstDurations, ...secondDurations)]);
+  // An older node returns only the coarse histogram, whose bucket bounds must still hold.
+  const { fineDurations: _, ...legacySeries } = { ...createSeries(3), durations: [[0, 0, 1]] };
+  const [merged] = mergeRates([cell(legacySeries as CallSeries), cell(createSeries(2))]).series;
+  expect(merged?.fineDurations).toEqual([{ longestNs: 4, buckets: [16, 47], counts: [1, 1] }]);
+});
+
+test('reports the combined accuracy of several cells', () => {
+  const cell = (spans: number, counted?: CountAccuracy, sample?: { blocks: number; of: number }) => ({
+    counts: [spans],
+    ...(counted === undefined ? {} : { counted }),
+    ...(sample === undefined ? {} : { sample }),
+  });
+  expect(mergeCountAccuracy([cell(3, 'all'), cell(4)])).toBe('all');
+  expect(mergeCountAccuracy([cell(3, 'all'), cell(4, { atLeast: 4, atMost: 9 })])).toEqual({ atLeast: 7, atMost: 12 });
+  // One cell scanned 100 of 100 spans, and the other 50 of 200.
+  expect(mergeCountAccuracy([cell(100, 'all'), cell(200, { share: 0.25 })])).toEqual({ share: 0.5 });
+  expect(mergeCountAccuracy([cell(0, 'all'), cell(0, undefined, { blocks: 1, of: 4 })])).toEqual({ share: 0.25 });
+});
+
+test('the bounds of merged groups include the spans outside the listed groups', () => {
+  const series = (calls: number) => ({ calls: [calls], errors: [0], fineDurations: toSingleValueHistogram(1) });
+  const cell = (counted: CountAccuracy) => ({
+    groups: [{ value: 'visa', ...series(1) }],
+    // `others` has the spans with any other value, and `without` has those that lack the attribute.
+    others: series(9),
+    without: series(90),
+    counted,
+    summarisedFrom: null,
+  });
+  const request = { key: { field: 'service' }, steps: createSingleStep(0, 1), limit: 10 } as const;
+  const { counted } = groupAggregation.merge([cell('all'), cell({ atLeast: 98, atMost: 100 })], request);
+  expect(counted).toEqual({ atLeast: 198, atMost: 200 });
+});
