@@ -5,8 +5,8 @@
  * Tombstones: blocks are read without deleted traces, and scans hide them in segments. The index still describes those
  * traces until their blocks are purged, so `windows` is only for pruning, and `rollupWindows` flags the affected ones.
  *
- * Permissions: windows and blocks hold the spans of all clients. Only the functions in scan/ and tasks/ read their
- * contents, and they apply `visibility`.
+ * Permissions: windows and blocks hold the spans of all clients. Only the functions in scan/, rollups/, records/,
+ * spans/ and tasks/ read their contents, and they apply `visibility`.
  */
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
