@@ -12,6 +12,7 @@ import { setReadHeaders } from '../query/freshness.ts';
 import { toAnyValue } from './any-value.ts';
 import type { FastifyInstance } from 'fastify';
 import { badRequest, QuorateError } from '../../common/errors.ts';
+import { mergeGaps } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { findTraces } from '../../query/traceql/find-traces.ts';
 import { createErrorHandler } from '../http/error-responses.ts';
@@ -83,10 +84,10 @@ export async function tempoTraceRoutes(
       store.getScopedReadApi(principal),
       limits.traceqlQueryMs,
       async ({ searches }, headers) => {
-        const result = await searches.withSearchView(limits.searchStreamMs, null, async (view) => ({
-          ...(await findTraces(search, view)),
-          gaps: view.findRangeGaps?.(search.time) ?? [],
-        }));
+        const result = await searches.withSearchView(limits.searchStreamMs, null, async (view) => {
+          const found = await findTraces(search, view);
+          return { ...found, gaps: mergeGaps(found.gaps, view.findRangeGaps?.(search.time) ?? []) };
+        });
         if (result.searchedToNs !== null && result.traces.length === 0) throw createSearchTimeoutError();
         if (result.searchedToNs !== null && isFromGrafana(reply.request))
           throw createUnfinishedSearchError(result.traces.length);

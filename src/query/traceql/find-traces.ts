@@ -1,4 +1,5 @@
 /** Searches with TraceQL. The native search finds candidate traces, and the pipeline then runs on each whole trace. */
+import type { Gap } from '../../common/gaps.ts';
 import { dayMs, nsPerMs } from '../../common/units.ts';
 import { TraceMatcher, type TraceSummary } from '../filter/trace-matcher.ts';
 import type { TraceCondition } from '../language/query.ts';
@@ -29,11 +30,18 @@ export interface TraceqlSearch {
   readonly maxSpansPerSet: number;
 }
 
+interface SearchCoverage extends SearchProgress {
+  /** Has `not-searched` if candidates were left untested although the page is not full. */
+  readonly gaps: readonly Gap[];
+}
+
+const fullCoverage: SearchCoverage = { searchedToNs: null, gaps: [] };
+
 /** Returns traces in descending order of start time. */
 export async function findTraces(
   request: TraceqlSearch,
   options: SearchOptions,
-): Promise<SearchProgress & { readonly traces: readonly TraceqlResult[] }> {
+): Promise<SearchCoverage & { readonly traces: readonly TraceqlResult[] }> {
   const { query, time, limit, maxSpansPerSet } = request;
   const project = compileProjection(query.spans, maxSpansPerSet);
   const projections = new Map<string, { readonly sets: readonly ProjectedSpanSet[]; readonly rankNs: bigint }>();
@@ -51,9 +59,11 @@ export async function findTraces(
   for (;;) {
     const step = await results.next();
     if (step.done === true) {
-      const { searchedToNs } =
-        step.value.searchedToNs === null ? await addStraddlingTraces(request, options, traces) : step.value;
-      return { traces: sortNewestFirst().slice(0, limit), searchedToNs };
+      const coverage =
+        step.value.searchedToNs === null
+          ? await addStraddlingTraces(request, options, traces)
+          : { ...step.value, gaps: [] };
+      return { traces: sortNewestFirst().slice(0, limit), ...coverage };
     }
     const { sets, rankNs } = projections.get(step.value.traceId) ?? { sets: [], rankNs: 0n };
     projections.delete(step.value.traceId);
@@ -63,12 +73,12 @@ export async function findTraces(
     const lastOnPage = query.isMostRecent ? sortNewestFirst()[limit - 1] : undefined;
     if (lastOnPage === undefined || rankNs > lastOnPage.summary.startNs) continue;
     await results.return({ searchedToNs: null });
-    return { traces: traces.slice(0, limit), searchedToNs: null };
+    return { traces: traces.slice(0, limit), ...fullCoverage };
   }
 }
 
 /** The number of traces that `addStraddlingTraces` tests per spanset, inside the time range and again before it. */
-const maxStraddlingCandidates = 500;
+export const maxStraddlingCandidates = 500;
 const straddlingLookbackNs = BigInt(dayMs) * nsPerMs;
 
 const listGroups = (condition: TraceCondition): TraceCondition[] =>
@@ -86,9 +96,9 @@ async function addStraddlingTraces(
   { query, time, limit, maxSpansPerSet }: TraceqlSearch,
   options: SearchOptions,
   results: TraceqlResult[],
-): Promise<SearchProgress> {
+): Promise<SearchCoverage> {
   const condition = toCandidateCondition(query.spans);
-  if (!requiresSeveralGroups(condition)) return { searchedToNs: null };
+  if (!requiresSeveralGroups(condition)) return fullCoverage;
   const groups = listGroups(condition);
   const runStages = compileStages(query.spans);
   const project = compileProjection(query.spans, maxSpansPerSet);
@@ -103,14 +113,22 @@ async function addStraddlingTraces(
     if (matcher.rank !== null) results.push({ summary: matcher.summarize(traceId), sets: yield* project(sets) });
   };
   const earliestNs = time.fromNs > straddlingLookbackNs ? time.fromNs - straddlingLookbackNs : 0n;
-  for (const range of time.fromNs === 0n ? [time] : [time, { fromNs: earliestNs, toNs: time.fromNs - 1n }])
+  let hasUntested = false;
+  for (const range of time.fromNs === 0n ? [time] : [time, { fromNs: earliestNs, toNs: time.fromNs - 1n }]) {
     for (const traces of groups) {
-      if (results.length >= limit) return { searchedToNs: null };
-      const request = { traces, time: range, limit: maxStraddlingCandidates, after: null };
-      const { isTruncated } = await drainSearch(search(request, { ...options, isOnlyPage: true, visit }));
-      if (isTruncated) return { searchedToNs: time.fromNs };
+      if (results.length >= limit) return fullCoverage;
+      // A full page can have a cursor although no trace remains, so the page has room for one more.
+      const request = { traces, time: range, limit: maxStraddlingCandidates + 1, after: null };
+      const { isTruncated, next } = await drainSearch(search(request, { ...options, isOnlyPage: true, visit }));
+      if (isTruncated) return { searchedToNs: time.fromNs, gaps: [] };
+      hasUntested ||= next !== null;
     }
-  return { searchedToNs: null };
+    // Every result has a spanset in the time range, so the candidates there include them all.
+    if (!hasUntested) return fullCoverage;
+  }
+  return results.length >= limit
+    ? fullCoverage
+    : { searchedToNs: null, gaps: [{ kind: 'not-searched', reason: 'sample' }] };
 }
 
 /** Yields the traces in which the pipeline finds any spans, after passing their spansets to `visit`. */

@@ -138,7 +138,8 @@ export const readGapDescriptions: ReadGapDescriptions = {
     title: 'Sample',
     example: { kind: 'not-searched', reason: 'sample' },
     absentFrom: ['lookups'],
-    meaning: 'A list, statistic or metric is based on a sample of the spans.',
+    meaning:
+      'A list, statistic or metric is based on a sample of the spans, or a [TraceQL search](grafana.md#partial-and-estimated-results) tested only some of the traces that reach beyond its range.',
     remedy: 'Narrow the time range, if the route accepts one.',
   },
   time: {
