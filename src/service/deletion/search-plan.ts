@@ -303,4 +303,4 @@ const gapsByCause: Readonly<Record<GapCause, readonly [DeletionGapReason, (names
 };
 
 const getConditionName = (condition: ValueCondition): string =>
-  condition.kind === 'attribute' ? (condition.key ?? anyAttribute) : `${condition.kind}:`;
+  condition.kind === 'attribute' ? (condition.key ?? anyAttribute) : `${condition.kind.replace('-', '_')}:`;

@@ -231,6 +231,45 @@ describe('after changes of the flags and the key', () => {
   });
 });
 
+test.each<readonly [string, Partial<RedactionRules>, string]>([
+  ['removed', { remove: ['otel.status_description'] }, ''],
+  ['removed as a copy of the error tag', { remove: ['error'] }, ''],
+  ['removed with the prompts', { prompts: true }, ''],
+  ['hashed', { hash: ['otel.status_description'] }, 'funds'],
+  ['hashed as a copy of the error tag', { hash: ['error'] }, 'funds'],
+])(
+  'a deletion by a status message that was %s selects only certain matches, and is incomplete',
+  async (_, rules, exact) => {
+    const node = await TestNode.start({ redaction: createRules(rules) });
+    onTestFinished(() => node.stop());
+    const spans = Object.entries({ funds: 'no funds', card: 'bad card' }).map(([trace, message]) => ({
+      ...{ traceId: toTraceId(trace), spanId: '1'.repeat(16), startTimeUnixNano: time, endTimeUnixNano: time },
+      status: { code: 2, message },
+      attributes: toKeyValues({ error: message, 'gen_ai.operation.name': 'chat' }),
+    }));
+    await postJson(node, '/v1/traces', {
+      resourceSpans: [{ resource: createResource('shop'), scopeSpans: [{ spans }] }],
+    });
+    const hashPrefix = computeRedactionHash(hashKey, Buffer.from('no funds')).slice(0, 4);
+    for (const [where, matches] of [
+      ['status_message:"no funds"', ['funds']],
+      ['status_message:no*', ['funds']],
+      ['-status_message:"no funds"', ['card']],
+      ['-status_message:no*', ['card']],
+      ['status_message:*', ['card', 'funds']],
+      ['status_message:""', []],
+      [`status_message:${hashPrefix}*`, []],
+      ['status_message:/^[0-9a-f]+$/', []],
+    ] as const) {
+      const [, names, ...reasons] = await evaluate(node, where);
+      const selected = names.split(' ').filter(Boolean);
+      expect.soft(matches, where).toEqual(expect.arrayContaining(selected));
+      if (selected.length < matches.length) expect.soft(reasons, where).not.toEqual([]);
+    }
+    expect((await evaluate(node, 'status_message:"no funds"'))[1]).toBe(exact);
+  },
+);
+
 test('text that redaction writes into a name or a status message selects no trace', async () => {
   const node = await TestNode.start({ redaction: createRules({ prompts: true, hash: ['otel.status_description'] }) });
   onTestFinished(() => node.stop());
