@@ -1,6 +1,6 @@
 /** Parses the condition of a threshold rule, such as `error_rate > 5%` or `p99 >= 300ms`. */
 import { getMeasureUnit, type MeasureUnit, parseMeasure } from '../../common/measures.ts';
-import { isColumnKey } from '../../query/language/group-key.ts';
+import { toStrictKey } from '../../query/language/group-key.ts';
 import { everySpan } from '../../query/language/query.ts';
 import { planMeasures } from '../../query/measure/measure-plan.ts';
 import type { Threshold } from '../../service/alerts/alert-rule.ts';
@@ -12,9 +12,7 @@ export function parseThreshold(condition: string): Threshold {
   const [, left, operator, right = ''] = /^(.+)([<>]=?)([^<>]+)$/.exec(condition) ?? [];
   if (left === undefined) throw new Error('use a measure, one of > >= < <=, and a value, as in `error_rate > 5%`');
   const parsed = parseMeasure(left);
-  // As in the rule's query, the name of a column is only an attribute.
-  const measure =
-    parsed.kind === 'distinct' && isColumnKey(parsed.operand) ? { ...parsed, operand: `"${parsed.operand}"` } : parsed;
+  const measure = parsed.kind === 'distinct' ? { ...parsed, operand: toStrictKey(parsed.operand) } : parsed;
   // Planning rejects an operand that cannot be measured.
   planMeasures({ traces: { kind: 'some', spans: everySpan }, time: { fromNs: 0n, toNs: 1n }, measures: [measure] });
   const bound =

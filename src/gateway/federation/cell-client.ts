@@ -5,6 +5,7 @@
 import type { Readable } from 'node:stream';
 import { json, text } from 'node:stream/consumers';
 import { type ErrorCode, errorCodes, isErrorCode, QuorateError } from '../../common/errors.ts';
+import { primaryAddressKeyword } from '../../query/language/keywords.ts';
 import type { CellState } from '../../config/cells-file.ts';
 import type { CellRequest } from '../cell.ts';
 import type { UpstreamHeaders } from '../credentials.ts';
@@ -100,6 +101,11 @@ function parseCellError(cell: string, status: number, body: string): QuorateErro
     return new QuorateError(
       'bad-request',
       `cell ${cell} runs an older version of Quorate, which lacks span_id, parent_span_id, status_message and the key failed: upgrade it, or quote the name to read an attribute`,
+    );
+  if (typeof message === 'string' && message.startsWith(`Unknown field \`${primaryAddressKeyword}\``))
+    return new QuorateError(
+      'bad-request',
+      `cell ${cell} runs an older version of Quorate, which cannot evaluate the \`to:\` of a rule for this gateway: upgrade it`,
     );
   const hasMessage = typeof message === 'string' && message !== '';
   return new QuorateError(errorCode, hasMessage ? message : `${cell} returned an error without a message`, { details });

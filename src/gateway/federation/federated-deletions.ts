@@ -56,7 +56,7 @@ import { createDeletionCursorCache } from './cell-tombstones.ts';
 import { deleteInCell, DeletionPlan } from './deletion-plan.ts';
 import { canDuplicatesChangeMatches, findDisputedTraces } from './duplicate-spans.ts';
 import { createStrictClient, type FanOutOptions, formatRangeParameters } from './fan-out.ts';
-import { toQueryLanguageCondition } from './cell-conditions.ts';
+import { toDeletionSpelling, toQueryLanguageCondition } from './cell-conditions.ts';
 import { evaluateJoinedTraces, type JoinedResult, selectPlaceholderSpans } from './split-records.ts';
 import type { CellClient } from './cell-client.ts';
 
@@ -94,7 +94,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
     { query: { traces: traceCondition }, time }: DeletionCriteria,
     search: (body: object) => ReturnType<typeof searchCells>,
   ): Promise<string[]> {
-    const recordCondition = selectRelevantRecords(traceCondition);
+    const recordCondition = selectRelevantRecords(toDeletionSpelling(traceCondition));
     const isDecidedByCells =
       time.fromNs === 0n && time.toNs >= maxTimestampNs && selectsByIdOrAttribute(traceCondition);
     if (recordCondition === null || isDecidedByCells) return [];
@@ -169,7 +169,8 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
           joinedResults.set(id, result);
       };
       if (admin.cells.length > 1) await join(await findSplitTraces(criteria, searchRecords));
-      const conditionText = formatQuery({ traces: query.traces, lastMs: null });
+      const cellCondition = toDeletionSpelling(query.traces);
+      const conditionText = formatQuery({ traces: cellCondition, lastMs: null });
       // A condition that only has a time range is formatted as the empty string, which cells reject.
       const body = { where: conditionText || '{}', ...formatRangeParameters(time) };
       const foundIds = new Set<string>();
@@ -183,7 +184,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
         gaps: mergeUnknownTenantGaps(gaps, admin.cells.length),
         ...(tenants && { tenants }),
       });
-      const spanCondition = getPrimarySpanCondition(query.traces);
+      const spanCondition = getPrimarySpanCondition(cellCondition);
       const checkedLines: CellLine[] = [];
       const searchAndCheck = async function* (): AsyncGenerator<void, void, void> {
         const matches = new Map<string, string>();

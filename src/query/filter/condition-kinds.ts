@@ -4,7 +4,7 @@
  * boolean operators.
  */
 import { defaultTenant } from '../../common/tenants.ts';
-import { canHavePeerAddress } from '../../otlp/address-keys.ts';
+import { canHavePeerAddress, primaryAddressKeys } from '../../otlp/address-keys.ts';
 import { containsMessageText } from '../../otlp/agents/message-search.ts';
 import { eventNameKey } from '../../otlp/constants.ts';
 import { addressKeys, readPeerAddress } from '../../otlp/peer-address.ts';
@@ -22,9 +22,9 @@ import {
 } from '../../otlp/span-fields.ts';
 import { readSpanStatusMessage } from '../../otlp/status-message.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
-import { addressProjection, type SpanProjection } from '../../store/segments/class-column.ts';
+import { addressProjection, primaryAddressProjection, type SpanProjection } from '../../store/segments/class-column.ts';
 import { formatAttributeTest, formatQueryDuration, formatStringTest } from '../language/format-value.ts';
-import { spanKinds, statuses } from '../language/keywords.ts';
+import { primaryAddressKeyword, spanKinds, statuses } from '../language/keywords.ts';
 import { compilePattern } from '../language/pattern.ts';
 import type { LeafCondition, StringTest, ValueTest } from '../language/query.ts';
 import { AttributeMatcher } from './attribute-matcher.ts';
@@ -147,19 +147,25 @@ export const conditionKinds: {
     projection: {},
     cost: 0,
   }),
-  to: ({ test }) => ({
-    format: () => `to:${formatStringTest(test)}`,
-    compileForSummary: compileLabelTest(test, addressKeys, ({ kind, to = null, isOverflow }) =>
-      canHavePeerAddress(kind) ? (isOverflow === true ? null : to) : '',
-    ),
+  to: ({ test, isPrimary = false }) => ({
+    format: () => `${isPrimary ? primaryAddressKeyword : 'to'}:${formatStringTest(test)}`,
+    compileForSummary: (shards) => {
+      const predicate = compileNameTest(test);
+      return compileLabelTest(test, isPrimary ? primaryAddressKeys : addressKeys, ({ kind, to = null, isOverflow }) => {
+        if (!canHavePeerAddress(kind)) return '';
+        if (to === null || isOverflow === true) return null;
+        // The label may be a fallback address, in which case the primary address is empty.
+        return isPrimary && predicate(to) !== predicate('') ? null : to;
+      })(shards);
+    },
     compileForSpan: () => {
       const predicate = compileStringTest(test);
       return toScopePredicate((bytes, fields) => {
-        const address = readPeerAddress(bytes, fields);
+        const address = readPeerAddress(bytes, fields, isPrimary ? 'primary' : 'all');
         return predicate(address, 0, address.length);
       });
     },
-    projection: addressProjection,
+    projection: isPrimary ? primaryAddressProjection : addressProjection,
     cost: 2,
   }),
   'span-kind': ({ value }) => ({

@@ -11,6 +11,7 @@ import {
   fieldKeywords,
   isForeignToSpan,
   labelKeywords,
+  primaryAddressKeyword,
   quoteQueryString,
   resolveColumnAlias,
   resolveKeyAlias,
@@ -43,7 +44,7 @@ export type GroupKey =
 export type KeyFallback =
   | GroupKey
   | { readonly keyword: AgentKeyword }
-  | { readonly property: (typeof properties)[number] | 'span_id' | 'parent_span_id' | 'status_message' }
+  | { readonly property: (typeof properties)[number] | 'span_id' | 'parent_span_id' | 'status_message' | 'primary_to' }
   /** The value of another key on the trace's root span. */
   | { readonly root: GroupKey };
 
@@ -68,6 +69,7 @@ export function parseGroupKey(text: string): GroupKey {
 }
 
 function parseColumnKey(text: string): GroupKey | null {
+  if (text === primaryAddressKeyword) return { attribute: text, fallback: { property: 'primary_to' } };
   const column = resolveColumnAlias(text);
   if (column === null || column === 'duration_ms') return null;
   return { attribute: text, fallback: { property: column === 'failed' ? 'error' : column } };
@@ -75,6 +77,12 @@ function parseColumnKey(text: string): GroupKey | null {
 
 /** Whether release 1.1.0 reads the key only as an attribute, whereas it now falls back to a column of exports. */
 export const isColumnKey = (text: string): boolean => parseColumnKey(text.replace(/^root\./, '')) !== null;
+
+/** Returns the key that reads what `text` did in release 1.1.0, as the `strict` dialect does for conditions. */
+export function toStrictKey(text: string): string {
+  if (isColumnKey(text)) return `"${text}"`;
+  return text.replace(/(?<=^(?:root\.)?)to$/, primaryAddressKeyword);
+}
 
 export function readsSpanId(key: GroupKey): boolean {
   const last = getLastFallback(key);
@@ -145,6 +153,7 @@ export function buildGroupCondition(key: KeyFallback, text: string): SpanConditi
   if ('keyword' in key) return buildAgentCondition(key.keyword, test);
   if ('root' in key) return { kind: 'or', operands: [] };
   if ('property' in key) {
+    if (key.property === 'primary_to') return { kind: 'to', isPrimary: true, test: { kind: 'equals', text } };
     if (key.property === 'status_message') return { kind: 'status-message', test: { kind: 'equals', text } };
     if (key.property === 'span_id' || key.property === 'parent_span_id') {
       if (/^[\da-f]{16}$/.test(text)) return { kind: 'span-id', field: key.property, id: text };

@@ -66,9 +66,13 @@ export const resolveColumnAlias = (key: string): ColumnName | null =>
 
 /**
  * In a `search`, the name of a column falls back to that column on the spans that lack such an attribute. In the `strict`
- * dialect of rules and deletions, it is only an attribute, so that an upgrade does not change what they select.
+ * dialect of rules and deletions, it is only an attribute, and `to:` reads only the primary address, so that an upgrade
+ * does not change what they select.
  */
 export type QueryDialect = 'search' | 'strict';
+
+/** The condition and key that mean in any dialect what `to` means in the `strict` one. */
+export const primaryAddressKeyword = 'quorate.primary_to';
 
 /**
  * A gateway starts a query with this if the request has a key that release 1.1.0 would silently read as an attribute.

@@ -86,11 +86,15 @@ export const listConjuncts = (spans: SpanCondition): readonly SpanCondition[] =>
 export type LeafCondition =
   /** Tests the resource attribute `service.name` ('' if absent), or the span name. */
   | { readonly kind: 'service' | 'operation'; readonly test: StringTest }
-  /**
-   * Tests the resource attribute `service.version`, or the address that the span called (otlp/peer-address.ts). Both
-   * are '' if absent.
-   */
-  | { readonly kind: 'version' | 'to'; readonly test: StringTest }
+  /** Tests the resource attribute `service.version`, which is '' if absent. */
+  | { readonly kind: 'version'; readonly test: StringTest }
+  /** Tests the address that the span called (otlp/peer-address.ts), which is '' if absent. */
+  | {
+      readonly kind: 'to';
+      readonly test: StringTest;
+      /** Ignores the `fallbackAddressKeys`, as release 1.1.0 did. */
+      readonly isPrimary?: true;
+    }
   /** Tests the tenant or the client that sent the span (otlp/provenance.ts). The writer is '' if there is none. */
   | { readonly kind: 'tenant' | 'writer'; readonly test: StringTest }
   /** The span belongs to one of these tenants. Unlike an `or`, it takes constant time. Only `Visibility` creates it. */

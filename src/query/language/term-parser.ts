@@ -33,6 +33,7 @@ import {
   type LabelKind,
   labelKeywords,
   mayBeNonString,
+  primaryAddressKeyword,
   type QueryDialect,
   resolveColumnAlias,
   resolveKeyAlias,
@@ -123,8 +124,10 @@ export class TermParser {
     if (key.text === '') return toSpanTerm({ kind: 'duration', ...this.#parseDurationComparison(rawTerm) });
     // With any other operator, these keywords are attribute names.
     if (rawTerm.operator === ':') {
+      if (key.text === primaryAddressKeyword || (key.text === 'to' && this.#dialect === 'strict'))
+        return toSpanTerm(buildLabelCondition({ kind: 'to', isPrimary: true }, value));
       const label = labelKeywords.get(key.text);
-      if (label !== undefined) return toSpanTerm(buildLabelCondition(label, value));
+      if (label !== undefined) return toSpanTerm(buildLabelCondition({ kind: label }, value));
       if (key.text === 'span_id' || key.text === 'parent_span_id') return toSpanTerm(parseSpanId(key.text, value));
       if (key.text === 'text') return toSpanTerm({ kind: 'text', text: this.#parseSearchText(rawTerm) });
       if (/^said(\.|$)/.test(key.text))
@@ -256,7 +259,7 @@ export class TermParser {
       return negateIf(isNegated, { kind: 'duration', ...this.#parseDurationComparison(term) });
     }
     if (operator !== '=' && !isNegated) return null;
-    if (column === 'status_message') return negateIf(isNegated, buildLabelCondition('status-message', value));
+    if (column === 'status_message') return negateIf(isNegated, buildLabelCondition({ kind: 'status-message' }, value));
     if (column === 'parent_span_id' && value.text === '')
       return negateIf(isNegated !== (value.kind !== 'text'), { kind: 'root' });
     return isSpanId(value) ? negateIf(isNegated, parseSpanId(column, value)) : null;
@@ -522,9 +525,12 @@ const formatHttpStatusQuery = (code: string): string =>
   `(http.response.status_code=${code} or http.status_code=${code})`;
 
 /** A lone `*` matches any non-empty value. */
-function buildLabelCondition(kind: LabelKind, value: ValueToken): SpanCondition {
-  if (value.kind !== 'any') return { kind, test: toStringTest(value) };
-  return { kind: 'not', operands: { kind, test: { kind: 'equals', text: '' } } };
+function buildLabelCondition(
+  label: { readonly kind: LabelKind } | { readonly kind: 'to'; readonly isPrimary: true },
+  value: ValueToken,
+): SpanCondition {
+  if (value.kind !== 'any') return { ...label, test: toStringTest(value) };
+  return { kind: 'not', operands: { ...label, test: { kind: 'equals', text: '' } } };
 }
 
 function toStringTest({ kind, text }: ValueToken): StringTest {

@@ -16,7 +16,12 @@ import {
 import { readSpanStatusMessage } from '../../otlp/status-message.ts';
 import type { RollupLabels } from '../../store/blocks/rollups.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
-import { addressProjection, mergeProjections, type SpanProjection } from '../../store/segments/class-column.ts';
+import {
+  addressProjection,
+  mergeProjections,
+  primaryAddressProjection,
+  type SpanProjection,
+} from '../../store/segments/class-column.ts';
 import { decodeServiceName, decodeSpanName, decodeUtf8 } from '../filter/string-predicates.ts';
 import { replacementCharacter } from '../filter/summary-predicates.ts';
 import { getJoinedRecords } from '../records/joined-records.ts';
@@ -141,6 +146,10 @@ const otherReaders = {
       const { parentSpanIdOffset: offset, parentSpanIdLength: length } = fields;
       return fields.isRoot(bytes) ? '' : bytes.toString('hex', offset, offset + length);
     },
+  ],
+  primary_to: [
+    primaryAddressProjection,
+    (_, bytes, fields) => omitIfLong(decodeUtf8(readPeerAddress(bytes, fields, 'primary'))),
   ],
   status_message: [
     { fieldTags: [statusTag] },

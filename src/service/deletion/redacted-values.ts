@@ -2,6 +2,7 @@
  * Determines how redaction affects one test of a deletion's condition. The stamp of each span
  * (otlp/redaction/redaction-stamp.ts) records what may have changed, so the results apply to any history of flags.
  */
+import { primaryAddressKeys } from '../../otlp/address-keys.ts';
 import { addressKeys } from '../../otlp/peer-address.ts';
 import { AttributeNames } from '../../otlp/attribute-names.ts';
 import { placeholderKey, unsampledKey } from '../../otlp/logs/placeholder.ts';
@@ -213,7 +214,7 @@ export function getAttributeKeys(condition: ValueCondition): readonly string[] |
     case 'version':
       return ['service.version'];
     case 'to':
-      return addressKeys;
+      return condition.isPrimary === true ? primaryAddressKeys : addressKeys;
     case 'operation':
     case 'tenant':
     case 'writer':

@@ -59,12 +59,10 @@ export interface SpanProjection {
   readonly readsFallbackAddress?: boolean;
 }
 
+export const primaryAddressProjection: SpanProjection = { fieldTags: [kindTag], attributeKeys: primaryAddressKeys };
+
 /** What `readPeerAddress` reads. */
-export const addressProjection: SpanProjection = {
-  fieldTags: [kindTag],
-  attributeKeys: primaryAddressKeys,
-  readsFallbackAddress: true,
-};
+export const addressProjection: SpanProjection = { ...primaryAddressProjection, readsFallbackAddress: true };
 
 export const mergeProjections = (projections: readonly SpanProjection[]): Required<SpanProjection> => ({
   fieldTags: [...new Set(projections.flatMap(({ fieldTags = [] }) => fieldTags))].toSorted((a, b) => a - b),

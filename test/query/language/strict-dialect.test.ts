@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { parseThreshold } from '../../../src/api/alerts/parse-threshold.ts';
 import { listRuleNameWarnings } from '../../../src/api/alerts/warnings/name-warnings.ts';
 import { parseDeletionCondition } from '../../../src/api/parameters/deletion-request.ts';
+import { toDeletionSpelling } from '../../../src/gateway/federation/cell-conditions.ts';
 import { formatQuery, formatStrictQuery } from '../../../src/query/language/format-query.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 
@@ -38,6 +39,15 @@ test.each<readonly [string, number]>([
 ])('a rule with %s has %i warnings', (text, count) => {
   expect(listRuleNameWarnings(parseQuery(text, 'strict').traces, text)).toHaveLength(count);
 });
+
+test.each(['to:rates', 'error -to:ra*', '{to:/a/} or {root}', 'note="quorate.primary_to:a"'])(
+  'a gateway sends a deletion by %s in a form that release 1.1.0 accepts',
+  (where) => {
+    const { query } = parseDeletionCondition({ where }, 0);
+    expect(parseQuery(formatQuery(query))).toEqual(query);
+    expect(formatQuery({ ...query, traces: toDeletionSpelling(query.traces) })).toBe(formatQuery(parseQuery(where)));
+  },
+);
 
 test('a threshold counts the distinct values of the attribute', () => {
   expect(parseThreshold('distinct(span_id) > 5').measure).toEqual({ kind: 'distinct', operand: '"span_id"' });

@@ -2,6 +2,7 @@
 import { durationOperand, type SpanMeasure } from '../../../common/measures.ts';
 import type { ReadAccess } from '../../../otlp/services.ts';
 import { getRootKey, listKeyAttributes, parseGroupKey } from '../../../query/language/group-key.ts';
+import { primaryAddressKeyword } from '../../../query/language/keywords.ts';
 import type { TraceCondition } from '../../../query/language/query.ts';
 import type { AlertRule } from '../../../service/alerts/alert-rule.ts';
 import { listLiterals, type Literal } from './satisfiability.ts';
@@ -32,7 +33,7 @@ export function listQueryLiterals(traces: TraceCondition): Literal[] {
 export function listOperandAttributes(operand: string): string[] {
   const parsedKey = parseGroupKey(operand);
   const key = getRootKey(parsedKey) ?? parsedKey;
-  if (!('field' in key)) return listKeyAttributes(key);
+  if (!('field' in key)) return listKeyAttributes(key).filter((name) => name !== primaryAddressKeyword);
   return key.field === 'service' ? ['service.name'] : key.field === 'version' ? ['service.version'] : [];
 }
 
