@@ -21,7 +21,7 @@ import {
   estimateColocationProbability,
 } from '../../query/service-map/call-graph-merge.ts';
 import { CallGraphBuilder, type SampledCallGraph } from '../../query/service-map/call-graph.ts';
-import { sumCounts } from '../../query/counts.ts';
+import { addToCount, sumCounts } from '../../query/counts.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import { formatGroupKey, selectKeyRecords } from '../../query/language/group-key.ts';
 import { spanKinds } from '../../query/language/keywords.ts';
@@ -208,7 +208,10 @@ export function createFederatedStatistics(options: MeasureOptions, searches: Fed
     const spanCountsByCell = rates.map(({ series }) =>
       Array.from({ length: steps.count }, (_, step) => sumCounts(series.map(({ calls }) => calls[step] ?? 0))),
     );
-    return mergeCallGraphs(responses, estimateColocationProbability(spanCountsByCell));
+    const callsByService = new Map<string, number>();
+    for (const { name, calls } of rates.flatMap(({ series }) => series))
+      addToCount(callsByService, name, sumCounts(calls));
+    return mergeCallGraphs(responses, estimateColocationProbability(spanCountsByCell), callsByService);
   }
 }
 

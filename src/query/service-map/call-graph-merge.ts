@@ -8,7 +8,7 @@ import {
   mergeDurations,
 } from '../../common/duration-histogram.ts';
 import { mergeByKey } from '../merge.ts';
-import { addToBucket, sumCounts } from '../counts.ts';
+import { addToBucket, addToCount, sumCounts } from '../counts.ts';
 import {
   addCallMetrics,
   type BackendCalls,
@@ -104,21 +104,35 @@ export function estimateColocationProbability(spanCounts: readonly (readonly num
  * so those counts are divided by `colocationProbability` and marked as estimates (`about`). Calls to databases and
  * message brokers need only one span, and are not scaled. If traces can span cells, `backends` are marked as estimates
  * but not scaled, because only their ratios are used.
+ *
+ * Routing by trace ID keeps most traces in one cell, which the probability does not reflect. The scaling therefore adds
+ * no more calls to a service than the cells have left unexplained of its total in `callsByService`.
  */
-export function mergeCallGraphs(results: readonly SampledCallGraph[], colocationProbability: number): SampledCallGraph {
+export function mergeCallGraphs(
+  results: readonly SampledCallGraph[],
+  colocationProbability: number,
+  callsByService: ReadonlyMap<string, number> = new Map(),
+): SampledCallGraph {
   const nodes = mergeByKey(
     results.flatMap((result) => result.nodes),
     ({ name }) => name,
     (a, b) => (a.kind === 'service' ? b : a),
   );
   const services = new Set(nodes.filter(({ kind }) => kind === 'service').map(({ name }) => name));
-  const edges = mergeByKey(
+  const foundEdges = mergeByKey(
     results.flatMap((result) => result.edges.map(withFineDurations)),
     ({ from, to }) => `${from}\0${to}`,
     (a, b) => ({ ...a, ...b, ...addCallMetrics(a, b) }),
-  ).map((edge) => {
-    const scale = services.has(edge.from) && services.has(edge.to) ? 1 / colocationProbability : 1;
-    return { ...edge, ...scaleCallMetrics(edge, scale), ...(scale === 1 ? {} : { about: true as const }) };
+  );
+  const foundBackends = results.flatMap(({ backends = [] }) => backends);
+  const foundCallsByService = new Map<string, number>();
+  for (const { to, calls } of foundEdges) addToCount(foundCallsByService, to, calls);
+  for (const { service, calls } of foundBackends) if (service !== null) addToCount(foundCallsByService, service, calls);
+  const edges = foundEdges.map((edge) => {
+    if (colocationProbability === 1 || !services.has(edge.from) || !services.has(edge.to)) return edge;
+    const maxScale = (callsByService.get(edge.to) ?? Infinity) / Math.max(1, foundCallsByService.get(edge.to) ?? 0);
+    const scale = Math.min(1 / colocationProbability, Math.max(1, maxScale));
+    return markEstimate({ ...edge, ...scaleCallMetrics(edge, scale) });
   });
   const firstTimesMs = results.flatMap(({ firstMs }) => firstMs ?? []);
   // Cells before version 0.9.0 report no backends.
@@ -126,9 +140,7 @@ export function mergeCallGraphs(results: readonly SampledCallGraph[], colocation
   return {
     nodes,
     edges: edges.toSorted((a, b) => b.calls - a.calls),
-    backends: results
-      .flatMap(({ backends = [] }) => backends)
-      .map((backend) => (hasAllBackends ? backend : markEstimate(backend))),
+    backends: foundBackends.map((backend) => (hasAllBackends ? backend : markEstimate(backend))),
     sample: {
       spans: sumCounts(results.map(({ sample }) => sample.spans)),
       of: sumCounts(results.map(({ sample }) => sample.of)),

@@ -11,14 +11,19 @@ const headers = { 'content-type': 'application/json' };
 
 const createAttributes = (key: string, stringValue: string): object[] => [{ key, value: { stringValue } }];
 
-function createCall(traceId: string, callee: string, startMs = fromMs + minuteMs): object[] {
+function createCall(
+  traceId: string,
+  callee: string,
+  startMs = fromMs + minuteMs,
+  attributes = createAttributes('server.address', 'proxy'),
+): object[] {
   const timeNs = `${startMs}000000`;
   const wrapSpan = (service: string, span: object): object => ({
     resource: { attributes: createAttributes('service.name', service) },
     scopeSpans: [{ spans: [{ traceId, name: 'GET', startTimeUnixNano: timeNs, endTimeUnixNano: timeNs, ...span }] }],
   });
   return [
-    wrapSpan('web', { spanId: 'a'.repeat(16), kind: 3, attributes: createAttributes('server.address', 'proxy') }),
+    wrapSpan('web', { spanId: 'a'.repeat(16), kind: 3, attributes }),
     wrapSpan(callee, { spanId: 'b'.repeat(16), parentSpanId: 'a'.repeat(16), kind: 2 }),
   ];
 }
@@ -71,4 +76,23 @@ test('an estimated map omits a service whose traces were deleted directly on a n
   expect(await listNodes()).toEqual(['cards', 'loans', 'proxy', 'web']);
   await post('/api/v1/deletions', { traceId: deletedId });
   expect(await listNodes()).toEqual(['cards', 'web']);
+});
+
+test.each([
+  ['each trace is in one cell', (trace: number) => trace % 2],
+  ['half of the calls cross cells', (trace: number) => (trace >> 1) % 2],
+])('estimates the calls without an address if %s', async (_, getCalleeCell) => {
+  const cells = await FederatedCells.start(2);
+  onTestFinished(() => cells.stop());
+  const exports: object[][] = [[], []];
+  for (let trace = 0; trace < 600; trace += 1) {
+    const [caller, callee] = createCall(String(trace + 1).padStart(32, '0'), 'cards', fromMs + minuteMs, []);
+    exports[trace % 2]?.push(caller as object);
+    exports[getCalleeCell(trace)]?.push(callee as object);
+  }
+  for (const [cell, { url }] of cells.nodes.entries()) {
+    const body = JSON.stringify({ resourceSpans: exports[cell] });
+    expect((await fetch(`${url}/v1/traces`, { method: 'POST', headers, body })).status).toBe(200);
+  }
+  expect(await listEdges(cells)).toEqual(['web > cards: ~600']);
 });
