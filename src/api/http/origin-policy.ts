@@ -27,12 +27,16 @@ const exposedHeaders = [
   'quorate-more',
   'quorate-node',
   'quorate-partial',
+  'quorate-range',
   'quorate-repeated',
   'quorate-routing',
   'quorate-searched-to',
   'quorate-skipped-cells',
   'quorate-skipped-files',
+  'quorate-step',
+  'quorate-time-zone',
   'quorate-unsettled',
+  'quorate-warnings',
   'retry-after',
 ].join(', ');
 /** How long a browser may cache a preflight response. Chrome caps it at two hours. */
