@@ -11,13 +11,17 @@ import { verifyPackTask, writePackTask } from './store/packs/pack-tasks.ts';
 import { buildRunIndexTask, verifyRunIndexTask } from './store/runs/run-builder.ts';
 import { buildScanIndexTask, verifyScanIndexTask } from './store/segments/scan-index-builder.ts';
 
-const tasks: readonly AnyTask[] = [
+const maintenanceTasks: readonly AnyTask[] = [
   writePackTask,
   verifyPackTask,
   buildScanIndexTask,
   verifyScanIndexTask,
   buildRunIndexTask,
   verifyRunIndexTask,
+];
+
+const tasks: readonly AnyTask[] = [
+  ...maintenanceTasks,
   findBlocksTask,
   assembleSpansTask,
   assembleWaveTask,
@@ -36,3 +40,5 @@ const tasks: readonly AnyTask[] = [
 ];
 
 export const findWorkerTask = (name: string): AnyTask | undefined => tasks.find((task) => task.name === name);
+
+export const maintenanceTaskNames: ReadonlySet<string> = new Set(maintenanceTasks.map(({ name }) => name));

@@ -312,6 +312,8 @@ export const limits = {
 
   /** Uncompressed size at which a node seals a block and proposes it. */
   blockRawBytesTarget: 4 * MiB,
+  /** Maximum number of exports in a block. They are acknowledged together, which must not delay a heartbeat (rule F4). */
+  blockExportsMax: 1_024,
   /** Target uncompressed size of a frame. A larger trace gets its own frame (rule C5). Larger frames compress better but take longer to read. A typical export of 512 spans needs one frame fewer at 72 KiB than at 64 KiB. */
   frameRawBytesTarget: 72 * KiB,
   /** Maximum size of a block in the log. */
@@ -365,8 +367,10 @@ export const limits = {
   heapPhaseThresholdBytes: 2 * MiB,
   /** Time for which a node continues to count as read-heavy. */
   heapReadPhaseMs: 2_000,
-  /** Number of bytes of rejected requests that are discarded between forced minor collections. */
+  /** Number of bytes of requests that are read between forced minor collections, which free their buffers. */
   heapDiscardedBytesMax: 4 * MiB,
+  /** Growth of a worker's buffers at which it collects garbage while it packs or indexes. */
+  workerGarbageBytesMax: 16 * MiB,
   /** Maximum number of backups that a cluster keeps track of. */
   backupsMax: 100,
   /** Number of log files in one page of a backup's manifest. With their filters, they take two requests to list. */

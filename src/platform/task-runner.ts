@@ -45,11 +45,12 @@ export interface TaskRunnerOptions {
   readonly findTask: (name: string) => AnyTask | undefined;
   readonly send: (response: RunnerResponse) => void;
   readonly onQuantumStart?: (taskId: number) => void;
-  readonly onQuantumEnd?: () => void;
+  readonly onQuantumEnd?: (taskName: string) => void;
 }
 
 interface RunningTask {
   readonly id: number;
+  readonly name: string;
   readonly account: string;
   readonly job: WaitingJob<unknown>;
   readonly pendingCalls: Map<number, (value: unknown) => void>;
@@ -81,7 +82,8 @@ export class TaskRunner {
     switch (request.kind) {
       case 'run': {
         const pendingCalls: RunningTask['pendingCalls'] = new Map();
-        const task = { id, account: request.account, job: this.#createJob(request, pendingCalls), pendingCalls };
+        const { name, account } = request;
+        const task = { id, name, account, job: this.#createJob(request, pendingCalls), pendingCalls };
         this.#tasks.set(id, task);
         this.#enqueue(task);
         break;
@@ -160,7 +162,7 @@ export class TaskRunner {
       break;
     }
     account.virtualTimeMs += clock.monotonicMs() - startMs;
-    onQuantumEnd?.();
+    onQuantumEnd?.(task.name);
   }
 
   /** Returns false if the task has ended or is waiting. */

@@ -246,6 +246,7 @@ export class LogGroup {
     this.#scanIndexer = new ScanIndexer(indexerOptions);
     this.runIndexer = new RunIndexer({
       ...indexerOptions,
+      columnCacheBytes: context.segments.capacityBytes,
       ingestMonitor: components.ingestMonitor,
       isPurging: () => this.purger.isActive,
     });

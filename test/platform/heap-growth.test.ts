@@ -1,6 +1,7 @@
 /** Tests a node's heap tuning. The tuning changes V8's flags, so the test runs in a child process. */
 import { execFileSync } from 'node:child_process';
 import { expect, test } from 'vitest';
+import { limits } from '../../src/common/limits.ts';
 import { MiB } from '../../src/common/units.ts';
 
 test('allocates short-lived objects in the young generation after the same code has filled a cache', () => {
@@ -20,4 +21,27 @@ test('allocates short-lived objects in the young generation after the same code 
   const growthBytes: unknown = JSON.parse(String(execFileSync(process.execPath, [...flags, '--eval', script])));
   // With V8's allocation-site pretenuring, the objects of `decode` would go straight to the old generation: 8 MB.
   expect(growthBytes).toBeLessThan(1 * MiB);
+});
+
+test.each([
+  ['young', 1],
+  ['old', 12],
+])('a worker frees dead %s buffers long before V8 would', (_, lifetime) => {
+  const script = `
+    import { getHeapStatistics } from 'node:v8';
+    import { BufferCollector } from './src/platform/real/buffer-collector.ts';
+    const collector = new BufferCollector();
+    const buffers = [];
+    gc();
+    const startBytes = getHeapStatistics().external_memory;
+    let maxBytes = 0;
+    for (let count = 0; count < 500; count += 1) {
+      buffers[count % ${lifetime}] = new Uint8Array(${MiB});
+      collector.collectIfGrown();
+      maxBytes = Math.max(maxBytes, getHeapStatistics().external_memory - startBytes);
+    }
+    process.stdout.write(String(maxBytes));`;
+  const flags = ['--single-threaded', '--expose-gc', '--input-type=module'];
+  const maxBytes: unknown = JSON.parse(String(execFileSync(process.execPath, [...flags, '--eval', script])));
+  expect(maxBytes).toBeLessThanOrEqual(lifetime * MiB + limits.workerGarbageBytesMax);
 });

@@ -5,6 +5,7 @@ import { parentPort, Worker, workerData } from 'node:worker_threads';
 import { createBugError, toError } from '../../common/errors.ts';
 import { type RunnerRequest, type RunnerResponse, TaskRunner, type TaskRunnerOptions } from '../task-runner.ts';
 import type { WorkerHandle, WorkerListener } from '../worker-pool.ts';
+import { BufferCollector } from './buffer-collector.ts';
 import { realClock } from './clock.ts';
 import { realCodec } from './codec.ts';
 import { openRealExecutor } from './executor.ts';
@@ -39,10 +40,15 @@ export function startWorkerThread(url: URL, { onMessage, onCrash }: WorkerListen
   return { send: (request) => worker?.postMessage(request, []), terminate: async () => worker?.terminate() };
 }
 
-export function serveTasks(findTask: TaskRunnerOptions['findTask']): void {
+/** The tasks named in `maintenanceTaskNames` trade some speed for less memory, because no client waits for them. */
+export function serveTasks(
+  findTask: TaskRunnerOptions['findTask'],
+  maintenanceTaskNames: ReadonlySet<string> = new Set(),
+): void {
   if (parentPort === null) throw createBugError('tasks can be served only on a worker thread');
   const [port, executingTask] = [parentPort, workerData as Int32Array];
   const send = (response: RunnerResponse): void => port.postMessage(response, []);
+  const bufferCollector = new BufferCollector();
   const runner = new TaskRunner({
     clock: realClock,
     codec: realCodec,
@@ -50,7 +56,10 @@ export function serveTasks(findTask: TaskRunnerOptions['findTask']): void {
     findTask,
     send,
     onQuantumStart: (taskId) => (executingTask[0] = taskId),
-    onQuantumEnd: () => (executingTask[0] = 0),
+    onQuantumEnd: (taskName) => {
+      executingTask[0] = 0;
+      if (maintenanceTaskNames.has(taskName)) bufferCollector.collectIfGrown();
+    },
   });
   port.on('message', (request: RunnerRequest) => runner.receive(request));
   port.on('messageerror', (error) => {

@@ -1,6 +1,6 @@
 /** Builds and verifies the indexes of runs of packs (rules P15 to P17 in docs/protocol.md). */
 import type { PackInfo } from '../../store/packs/pack-catalog.ts';
-import { planRuns } from '../../store/packs/run-planner.ts';
+import { computeMaxRunBytes, planRuns } from '../../store/packs/run-planner.ts';
 import { type BuiltRunIndex, encodeRunRecords } from '../../store/packs/run-records.ts';
 import type { IndexedRun } from '../../store/packs/run-store.ts';
 import { buildRunIndexTask, verifyRunIndexTask } from '../../store/runs/run-builder.ts';
@@ -15,6 +15,7 @@ import {
 import type { IngestMonitor } from './ingest-monitor.ts';
 
 export interface RunIndexerOptions extends IndexerOptions {
+  readonly columnCacheBytes: number;
   readonly ingestMonitor: Pick<IngestMonitor, 'isIdle'>;
   /** A purge waits for the workers' tasks, and would drop many of the new runs again. */
   readonly isPurging: () => boolean;
@@ -59,12 +60,13 @@ export class RunIndexer extends Indexer<BuiltRunIndex> {
   }
 
   get #plannedRuns(): readonly IndexSource[] {
-    const { packs, limits, log, ingestMonitor } = this.#options;
+    const { packs, limits, log, ingestMonitor, columnCacheBytes } = this.#options;
     const version = packs.catalog.version + packs.runs.version;
     const isIdle = ingestMonitor.isIdle();
     const isTrimmed = (log.base?.position.index ?? 0) > 0;
     if (this.#plan?.version !== version || this.#plan.isIdle !== isIdle || this.#plan.isTrimmed !== isTrimmed) {
-      const runs = planRuns(packs.catalog, packs.runs, { runPacks: limits.runPacks, isIdle, isTrimmed });
+      const maxRunBytes = computeMaxRunBytes(columnCacheBytes);
+      const runs = planRuns(packs.catalog, packs.runs, { runPacks: limits.runPacks, maxRunBytes, isIdle, isTrimmed });
       this.#plan = { version, isIdle, isTrimmed, runs };
     }
     return this.#plan.runs;

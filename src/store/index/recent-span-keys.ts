@@ -13,9 +13,10 @@ class Generation {
   size = 0;
   #slots: Int32Array;
 
-  constructor(first: LogIndex, slotCount: number) {
+  /** Takes over the memory of `retired` if it has the same size. */
+  constructor(first: LogIndex, slotCount: number, retired: Generation | null = null) {
     this.first = first;
-    this.#slots = new Int32Array(2 * slotCount);
+    this.#slots = retired?.slotCount === slotCount ? retired.#slots.fill(0) : new Int32Array(2 * slotCount);
   }
 
   get slotCount(): number {
@@ -85,8 +86,8 @@ export class RecentSpanKeys {
     const current = this.#current;
     const isFull = current.size > 0 && current.size + spanCount > this.#generationSpans;
     if (!isFull && block - current.first < maxGenerationEntries) return;
+    this.#current = new Generation(block, isFull ? current.slotCount : initialSlotCount, this.#previous);
     this.#previous = current;
-    this.#current = new Generation(block, isFull ? current.slotCount : initialSlotCount);
   }
 
   /** Returns the newest block that already had the key, which can be `block` itself, or 0. */

@@ -22,14 +22,20 @@ import type { EntryRange } from './pack-format.ts';
 import { maxLogIndex } from './pack-store.ts';
 import type { RunStore } from './run-store.ts';
 
-/** A worker holds all packs of a run in memory. */
-const maxRunBytes = 16 * MiB;
+/** A worker decodes all packs of a run at once, which takes up to about eight times their size. */
+const runMemoryFactor = 8;
+const runBytesRange = { min: 4 * MiB, max: 16 * MiB };
 /** The index stores the entry of a span in 16 bits. */
 const maxRunEntries = 2 ** 16;
 /** After a purge, the same entries can take a few more packs. They must not be left over as a tiny run. */
 const enclosedRunFactor = 1.5;
 
+/** Returns the size of the packs of a full run, such that indexing it takes no more memory than the column cache. */
+export const computeMaxRunBytes = (columnCacheBytes: number): number =>
+  Math.min(runBytesRange.max, Math.max(runBytesRange.min, columnCacheBytes / runMemoryFactor));
+
 export interface RunPlanOptions extends Pick<Tuning, 'runPacks'> {
+  readonly maxRunBytes: number;
   /** Whether to plan short runs at the ends of the log. */
   readonly isIdle: boolean;
   /** Whether any entry has expired. */
@@ -73,7 +79,7 @@ class RunPlanner {
 
   /** Splits a gap from its newest pack, so that any short run is at the end that expires first. */
   #planGap(gap: EntryRange): Packs[] {
-    const { runPacks, isIdle } = this.#options;
+    const { runPacks, maxRunBytes, isIdle } = this.#options;
     const first = Math.max(gap.first, this.#firstLastingIndex);
     if (first > gap.last) return [];
     const isEnclosed = first === gap.first && this.#catalog.listGaps(first, gap.last).length === 0;
@@ -81,7 +87,7 @@ class RunPlanner {
     const getMaxCount = (count: number): number =>
       isEnclosed && count <= enclosedRunFactor * runPacks ? count : runPacks;
     return this.#listStretches(first, gap.last).flatMap((packs) => {
-      const runs = splitFromNewest(packs, getMaxCount);
+      const runs = splitFromNewest(packs, maxRunBytes, getMaxCount);
       return allowsShortRun || this.#isFull(runs.at(-1) ?? []) ? runs : runs.slice(0, -1);
     });
   }
@@ -91,7 +97,7 @@ class RunPlanner {
     if (gap.first > last) return [];
     return this.#listStretches(gap.first, last).flatMap((packs) => {
       const olderCount = this.#expiringPacks.indexOf(packs[0] as PackInfo);
-      return splitFromNewest(packs, (count) => Math.floor((olderCount + count) / 2));
+      return splitFromNewest(packs, this.#options.maxRunBytes, (count) => Math.floor((olderCount + count) / 2));
     });
   }
 
@@ -104,7 +110,7 @@ class RunPlanner {
       if (indexedCount < 0) return [];
       const newPacks = packs.slice(indexedCount);
       const shortRuns = this.#listFinalShortRuns(packs.slice(0, indexedCount));
-      const runs = splitFromOldest([...shortRuns.flat(), ...newPacks], this.#options.runPacks);
+      const runs = splitFromOldest([...shortRuns.flat(), ...newPacks], this.#options);
       const remainder = this.#isFull(runs.at(-1) ?? []) ? undefined : runs.pop();
       const [oldestRun, ...newerRuns] = runs;
       const idleRuns = this.#options.isIdle && remainder !== undefined ? [remainder] : [];
@@ -130,7 +136,8 @@ class RunPlanner {
   }
 
   #isFull(packs: Packs): boolean {
-    return packs.length >= this.#options.runPacks || packs.reduce((sum, { bytes }) => sum + bytes, 0) >= maxRunBytes;
+    const { runPacks, maxRunBytes } = this.#options;
+    return packs.length >= runPacks || packs.reduce((sum, { bytes }) => sum + bytes, 0) >= maxRunBytes;
   }
 
   /** Returns the stretches of the packs that start in [first, last], newest first. None is empty. */
@@ -158,10 +165,10 @@ function mergeSmallerRuns(shortRuns: readonly Packs[], newPacks: Packs): Packs {
 }
 
 /** Returns runs in log order. Only the last one can be short. */
-function splitFromOldest(packs: Packs, maxCount: number): Packs[] {
+function splitFromOldest(packs: Packs, { runPacks, maxRunBytes }: RunPlanOptions): Packs[] {
   const runs: Packs[] = [];
   for (let start = 0; start < packs.length;) {
-    const count = countFitting(packs.slice(start, start + maxCount));
+    const count = countFitting(packs.slice(start, start + runPacks), maxRunBytes);
     runs.push(packs.slice(start, start + count));
     start += count;
   }
@@ -169,10 +176,10 @@ function splitFromOldest(packs: Packs, maxCount: number): Packs[] {
 }
 
 /** Returns the newest run first. `getMaxCount` receives the number of packs that remain, and 0 omits them. */
-function splitFromNewest(packs: Packs, getMaxCount: (remainingCount: number) => number): Packs[] {
+function splitFromNewest(packs: Packs, maxRunBytes: number, getMaxCount: (remainingCount: number) => number): Packs[] {
   const runs: Packs[] = [];
   for (let end = packs.length; end > 0 && getMaxCount(end) > 0;) {
-    const count = countFitting(packs.slice(Math.max(0, end - getMaxCount(end)), end).toReversed());
+    const count = countFitting(packs.slice(Math.max(0, end - getMaxCount(end)), end).toReversed(), maxRunBytes);
     runs.push(packs.slice(end - count, end));
     end -= count;
   }
@@ -180,7 +187,7 @@ function splitFromNewest(packs: Packs, getMaxCount: (remainingCount: number) => 
 }
 
 /** Returns how many leading packs fit into one run, and at least 1. They can be in log order or its reverse. */
-function countFitting(packs: readonly PackInfo[]): number {
+function countFitting(packs: readonly PackInfo[], maxRunBytes: number): number {
   const origin = packs[0] as PackInfo;
   let bytes = origin.bytes;
   let count = 1;

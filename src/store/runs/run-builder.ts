@@ -198,13 +198,13 @@ function* deriveTraceSections({ packs, parts, slotScopes }: RunSlots, maxBytes: 
     const numbers = new Uint32Array(traceIds.length / traceIdBytes).map((_, trace) =>
       ids.add(traceIds, trace * traceIdBytes, (trace + 1) * traceIdBytes),
     );
+    if (traceIdBytes * ids.size > maxBytes) {
+      for (const column of [runColumns.slotTraces, runColumns.traceReferences])
+        for (const part of parts.keys()) add({ column, part, raw: null });
+      return;
+    }
     scatterIds(placed, listSlotTraces(placed.pack), numbers, slotTraces);
     yield;
-  }
-  if (traceIdBytes * ids.size > maxBytes) {
-    for (const column of [runColumns.slotTraces, runColumns.traceReferences])
-      for (const part of parts.keys()) add({ column, part, raw: null });
-    return;
   }
   const [owners, positions] = [new Uint32Array(ids.size).fill(parts.length), new Uint32Array(ids.size)];
   for (const [part, { start, end }] of parts.entries()) {

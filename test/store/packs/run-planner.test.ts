@@ -5,7 +5,7 @@ import { asIndex } from '../../../src/raft/types.ts';
 import { createDroppedInfo, overlaps, PackCatalog, type PackInfo } from '../../../src/store/packs/pack-catalog.ts';
 import { type EntryRange, listOverlappingRanges } from '../../../src/store/packs/pack-format.ts';
 import { maxLogIndex } from '../../../src/store/packs/pack-store.ts';
-import { planRuns, type RunPlanOptions } from '../../../src/store/packs/run-planner.ts';
+import { computeMaxRunBytes, planRuns, type RunPlanOptions } from '../../../src/store/packs/run-planner.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
 const toRange = (first: number, last: number): EntryRange => ({ first: asIndex(first), last: asIndex(last) });
@@ -44,7 +44,13 @@ function plan(log: string, options: Partial<RunPlanOptions> = {}, entriesPerRang
     if (kind !== '-') catalog.add(kind === 's' ? { ...pack, state: 'skipped' } : pack);
   }
   const listed = Array.from(log.matchAll(/([#abc])\1*/g), ({ index, 0: { length } }) => getRange(index, length));
-  const runs = planRuns(catalog, toListedRuns(listed), { runPacks: 4, isIdle: false, isTrimmed: false, ...options });
+  const runs = planRuns(catalog, toListedRuns(listed), {
+    runPacks: 4,
+    maxRunBytes: 16 * MiB,
+    isIdle: false,
+    isTrimmed: false,
+    ...options,
+  });
   const result = [...log];
   for (const [number, run] of runs.entries())
     for (const { first } of run) result[(first - 1) / entriesPerRange] = String(number);
@@ -141,7 +147,7 @@ class IndexedLog {
 
   index(isIdle: boolean): void {
     for (let buildCount = 0; buildCount < 100; buildCount += 1) {
-      const options = { runPacks: 32, isIdle, isTrimmed: this.#isTrimmed };
+      const options = { runPacks: 32, maxRunBytes: 16 * MiB, isIdle, isTrimmed: this.#isTrimmed };
       const [packs] = planRuns(this.catalog, toListedRuns(this.runs), options);
       if (packs === undefined) return;
       const built = toRange((packs[0] as PackInfo).first, (packs.at(-1) as PackInfo).last);
@@ -192,4 +198,13 @@ describe('write amplification', () => {
       expect(log.indexedCount / log.addedCount).toBeLessThanOrEqual(idlePercent === 0 ? 1 : 6);
     }
   });
+});
+
+test.each([
+  [0, '0321'],
+  [64, '0321'],
+  [65, '0011'],
+  [2_048, '0011'],
+])('with a column cache of %i MiB, four packs of 8 MiB form the runs %s', (cacheMiB, expected) => {
+  expect(plan('PPPP', { maxRunBytes: computeMaxRunBytes(cacheMiB * MiB) })).toBe(expected);
 });
