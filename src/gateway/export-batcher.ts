@@ -30,6 +30,8 @@ interface QueuedExport {
   readonly resolve: (acknowledgement: Promise<Acknowledgement>) => void;
 }
 
+const timerResolutionMs = 0.5;
+
 /** One instance serves clients with the same credentials, because a node checks permissions and limits per request. */
 export class ExportBatcher {
   readonly #options: ExportBatcherOptions;
@@ -42,7 +44,7 @@ export class ExportBatcher {
   #inFlightBatchCount = 0;
   /** Until this time, exports are sent without batching. */
   #batchingDisabledUntilMs = -Infinity;
-  #cancelTimer = (): void => undefined;
+  #timer: { readonly dueMs: number; readonly cancel: () => void } | null = null;
 
   constructor(options: ExportBatcherOptions) {
     this.#options = options;
@@ -53,7 +55,7 @@ export class ExportBatcher {
    * Sends an export, possibly as part of a batch. The result is the same as if `send` had been called for this export
    * alone.
    */
-  async write(request: Uint8Array, onProgress?: () => void): Promise<Acknowledgement> {
+  write(request: Uint8Array, onProgress?: () => void): Promise<Acknowledgement> {
     const { clock, send } = this.#options;
     if (
       request.length >= limits.smallWriteBytes ||
@@ -76,12 +78,20 @@ export class ExportBatcher {
     const remainingMs = this.#flushDeadlineMs - clock.monotonicMs();
     const waitMs =
       this.#inFlightBatchCount > 0 ? remainingMs : Math.min(remainingMs, this.#delayEstimator.remainingWaitMs);
-    this.#cancelTimer();
-    if (waitMs <= 0 || this.#queuedBytes >= limits.exportBatchBytesTarget) void this.#flush();
-    else this.#cancelTimer = clock.after(waitMs, () => void this.#flush());
+    if (waitMs <= 0 || this.#queuedBytes >= limits.exportBatchBytesTarget) {
+      void this.#flush();
+      return;
+    }
+    // Most exports do not move the time of the flush, and a new timer would cost as much as walking them.
+    const dueMs = this.#flushDeadlineMs - remainingMs + waitMs;
+    if (Math.abs(dueMs - (this.#timer?.dueMs ?? Infinity)) < timerResolutionMs) return;
+    this.#timer?.cancel();
+    this.#timer = { dueMs, cancel: clock.after(waitMs, () => void this.#flush()) };
   }
 
   async #flush(): Promise<void> {
+    this.#timer?.cancel();
+    this.#timer = null;
     const batch = this.#queue;
     this.#queue = [];
     this.#queuedBytes = 0;

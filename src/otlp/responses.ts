@@ -13,6 +13,11 @@ const contentTypes: Readonly<Record<OtlpEncoding, string>> = {
   json: 'application/json',
 };
 
+const fullSuccessBodies: Readonly<Record<OtlpEncoding, Uint8Array>> = {
+  protobuf: new Uint8Array(0),
+  json: new TextEncoder().encode('{}'),
+};
+
 export const getContentType = (encoding: OtlpEncoding): string => contentTypes[encoding];
 
 /**
@@ -26,12 +31,15 @@ export function encodeExportResponse(
 ): Uint8Array {
   const isFullSuccess = rejectedSpans === 0 && message === '';
   if (encoding === 'protobuf')
-    return isFullSuccess ? new Uint8Array(0) : encodeBytesField(1, encodeCountAndString(rejectedSpans, message));
+    return isFullSuccess
+      ? fullSuccessBodies.protobuf
+      : encodeBytesField(1, encodeCountAndString(rejectedSpans, message));
+  if (isFullSuccess) return fullSuccessBodies.json;
   const partialSuccess = {
     ...(rejectedSpans > 0 && { [signal === 'logs' ? 'rejectedLogRecords' : 'rejectedSpans']: String(rejectedSpans) }),
     ...(message !== '' && { errorMessage: message }),
   };
-  return encodeJson(isFullSuccess ? {} : { partialSuccess });
+  return encodeJson({ partialSuccess });
 }
 
 export interface RpcStatus {

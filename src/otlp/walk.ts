@@ -95,6 +95,7 @@ export function walkExport(
 }
 
 const noBytes = new Uint8Array(0);
+const noRejections: WalkedExport['rejected']['countsByReason'] = new Map();
 /** The fields that hold the next level: field 1 of the request, and field 2 of ResourceSpans and of ScopeSpans. */
 const resourceSpansTag = makeTag(1, wireTypes.bytes);
 const childTag = makeTag(2, wireTypes.bytes);
@@ -129,7 +130,7 @@ class ExportWalker {
   #sharedBytes = 0;
   #rejectedCount = 0;
   #firstRejectionMessage: string | null = null;
-  readonly #countsByReason = new Map<SpanRejectionReason, number>();
+  #countsByReason: Map<SpanRejectionReason, number> | null = null;
   /** The offset in the request at which to yield next. */
   #nextYieldOffset = yieldIntervalBytes;
 
@@ -165,7 +166,7 @@ class ExportWalker {
       rejected: {
         count: this.#rejectedCount,
         firstMessage: this.#firstRejectionMessage,
-        countsByReason: this.#countsByReason,
+        countsByReason: this.#countsByReason ?? noRejections,
       },
       scopes: this.#scopes,
       spans: this.#spanTable,
@@ -355,6 +356,7 @@ class ExportWalker {
 
   #reject(reason: SpanRejectionReason, isShared: boolean): void {
     this.#rejectedCount += 1;
+    this.#countsByReason ??= new Map();
     this.#countsByReason.set(reason, (this.#countsByReason.get(reason) ?? 0) + 1);
     if (this.#firstRejectionMessage !== null) return;
     const position = this.#records?.positions[this.#spanIndex];

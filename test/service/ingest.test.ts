@@ -6,6 +6,7 @@ import type { Executor } from '../../src/platform/executor.ts';
 import type { ProposalOutcome } from '../../src/replication/replica/proposals.ts';
 import { QuorateError } from '../../src/common/errors.ts';
 import { minFormatLevelForRollups, minFormatLevelForTenants } from '../../src/raft/format-level.ts';
+import { readSpanCount } from '../../src/store/blocks/block-format.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
 import { IngestBatcher } from '../../src/service/ingest.ts';
 import { encodeSpansAsExport, encodeSpanFields } from '../otlp/bytes.ts';
@@ -68,6 +69,53 @@ test('reports overload while the oldest export has waited too long for a block',
   }
   expect(ingest.isOverloaded).toBe(false);
   expect((await Promise.all(writes)).map(({ accepted }) => accepted)).toEqual(writes.map(() => 1));
+});
+
+test('a flood of small exports is added in bounded turns, and acknowledged in bounded blocks', async () => {
+  const { clock, ingest, proposals, payloads } = setUp();
+  const exportCount = 3 * limits.blockExportsMax;
+  const writes = Array.from({ length: exportCount }, () => ingest.write(encodeSpansAsExport(encodeSpanFields())));
+  const addedPerTurn: number[] = [];
+  for (let turn = 0; turn < 40; turn += 1) {
+    const queueLength = ingest.queueLength;
+    await runEventLoop(1);
+    addedPerTurn.push(queueLength - ingest.queueLength);
+  }
+  expect(Math.max(...addedPerTurn)).toBe(256);
+  for (let block = 0; block < proposals.length; block += 1) {
+    proposals[block]?.('committed');
+    await runEventLoop();
+    clock.advance(limits.blockDelayMsMax);
+    await runEventLoop();
+  }
+  const spanCounts = payloads.map(readSpanCount);
+  expect(Math.max(...spanCounts)).toBe(limits.blockExportsMax);
+  expect(await Promise.all(writes)).toHaveLength(exportCount);
+});
+
+test('a turn adds at most four large exports', async () => {
+  const { ingest } = setUp();
+  const request = encodeSpansAsExport(encodeSpanFields(bytesField(5, 'n'.repeat(100_000))));
+  for (let count = 0; count < 20; count += 1) void ingest.write(request);
+  const queueLengths = new Set<number>();
+  for (let turn = 0; turn < 20; turn += 1) {
+    queueLengths.add(ingest.queueLength);
+    await runEventLoop(1);
+  }
+  expect([...queueLengths]).toEqual([20, 16, 12, 8, 4, 0]);
+});
+
+test("one tenant's flood of small exports does not keep another's export out of the first block", async () => {
+  const { ingest, proposals, cluster } = setUp();
+  cluster.formatLevel = minFormatLevelForTenants;
+  const request = encodeSpansAsExport(encodeSpanFields());
+  for (let count = 0; count < 8 * limits.blockExportsMax; count += 1) void ingest.write(request, { tenant: 'noisy' });
+  let isAcknowledged = false;
+  void ingest.write(request, { tenant: 'quiet' }).then(() => (isAcknowledged = true));
+  await runEventLoop();
+  proposals[0]?.('committed');
+  await runEventLoop();
+  expect(isAcknowledged).toBe(true);
 });
 
 test('pipelines a bounded number of small blocks while commits are slow, without shedding load', async () => {

@@ -1,10 +1,11 @@
 /** The metrics registry of a server, with the request metrics that HTTP and gRPC share. */
-import { Counter, Gauge, type OpenMetricsContentType, Registry } from 'prom-client';
+import { Gauge, type OpenMetricsContentType, Registry } from 'prom-client';
 import type { ErrorCode, QuorateError } from '../../common/errors.ts';
 import type { OtlpEncoding } from '../../otlp/responses.ts';
 import { spanRejectionReasons, type SpanRejectionReason } from '../../otlp/span-limits.ts';
 import type { LatencyHistogram } from '../../platform/latency-histogram.ts';
 import { LabeledHistogram, registerHistogram, registerMetric } from './histogram.ts';
+import { LabeledCounter } from './labeled-counter.ts';
 import type { SpanIds } from '../self-traces/request-span.ts';
 import type { RecordRejectionReason } from '../../otlp/logs/translate-logs.ts';
 
@@ -106,9 +107,9 @@ export class ServerMetrics {
 
   constructor() {
     this.#exemplarRegistry.setContentType(Registry.OPENMETRICS_CONTENT_TYPE);
-    for (const reason of spanRejectionReasons) this.#spansRejected.inc({ reason }, 0);
-    this.#logRecordsRejected.inc({ reason: 'not-selected' }, 0);
-    for (const protocol of ['http', 'grpc'] as const) this.#emptyExports.inc({ protocol }, 0);
+    for (const reason of spanRejectionReasons) this.#spansRejected.add(0, reason);
+    this.#logRecordsRejected.add(0, 'not-selected');
+    for (const protocol of ['http', 'grpc'] as const) this.#emptyExports.add(0, protocol);
     for (const registry of [this.registry, this.#exemplarRegistry])
       registerHistogram(registry, {
         name: httpDurationMetric,
@@ -124,8 +125,8 @@ export class ServerMetrics {
     });
   }
 
-  #createCounter<Label extends string>(labelNames: Label[], name: string, help: string): Counter<Label> {
-    return new Counter({ name, help, labelNames, registers: [this.registry] });
+  #createCounter(labelNames: readonly string[], name: string, help: string): LabeledCounter {
+    return new LabeledCounter(this.registry, labelNames, name, help);
   }
 
   /** Registers a gauge whose value is read at each scrape. */
@@ -199,22 +200,22 @@ export class ServerMetrics {
   }
 
   countReceivedBytes(protocol: ExportProtocol, bytes: { readonly received: number; readonly inflated: number }): void {
-    this.#receivedBytes.inc({ protocol }, bytes.received);
-    this.#inflatedBytes.inc({ protocol }, bytes.inflated);
+    this.#receivedBytes.add(bytes.received, protocol);
+    this.#inflatedBytes.add(bytes.inflated, protocol);
   }
 
   countSpans(acceptedCount: number, rejectedCounts: ReadonlyMap<SpanRejectionReason, number>): void {
-    this.#spansAccepted.inc(acceptedCount);
-    for (const [reason, count] of rejectedCounts) this.#spansRejected.inc({ reason }, count);
+    this.#spansAccepted.add(acceptedCount);
+    for (const [reason, count] of rejectedCounts) this.#spansRejected.add(count, reason);
   }
 
   countLogRecords(acceptedCount: number, rejectedCounts: ReadonlyMap<RecordRejectionReason, number>): void {
-    this.#logRecordsAccepted.inc(acceptedCount);
-    for (const [reason, count] of rejectedCounts) this.#logRecordsRejected.inc({ reason }, count);
+    this.#logRecordsAccepted.add(acceptedCount);
+    for (const [reason, count] of rejectedCounts) this.#logRecordsRejected.add(count, reason);
   }
 
   countEmptyExport(protocol: ExportProtocol): void {
-    this.#emptyExports.inc({ protocol });
+    this.#emptyExports.add(1, protocol);
   }
 
   countExport(
@@ -222,12 +223,12 @@ export class ServerMetrics {
     encoding: OtlpEncoding | 'unknown',
     code: 'ok' | 'partial' | 'deadline-exceeded' | ErrorCode,
   ): void {
-    this.#exportRequests.inc({ protocol, encoding, code });
+    this.#exportRequests.add(1, protocol, encoding, code);
   }
 
   /** Counts the limit that caused a rejection, if any. */
   countRejection({ limit }: Pick<QuorateError, 'limit'>): void {
-    if (limit !== null) this.#limitHits.inc({ limit });
+    if (limit !== null) this.#limitHits.add(1, limit);
   }
 
   trackConnections(protocol: Protocol, delta: 1 | -1): void {

@@ -25,6 +25,7 @@ export const grpcStatusNames =
 /** Each message is prefixed with one flag byte and a four-byte length. */
 const prefixSizeBytes = 5;
 const compressedFlag = 1;
+const noBytes: Buffer = Buffer.alloc(0);
 
 export interface GrpcMessage {
   readonly isCompressed: boolean;
@@ -36,11 +37,12 @@ export interface GrpcMessage {
 
 /** Reads the message prefix, and consumes no chunk beyond the one in which it ends. */
 export async function readMessagePrefix(chunks: AsyncIterator<Uint8Array>): Promise<GrpcMessage> {
-  let bufferedBytes: Buffer = Buffer.alloc(0);
+  let bufferedBytes = noBytes;
   while (bufferedBytes.length < prefixSizeBytes) {
     const step = await chunks.next();
     if (step.done === true) throw badRequest('the call ended without a message: send one message per call');
-    bufferedBytes = Buffer.concat([bufferedBytes, step.value]);
+    const chunk = step.value;
+    bufferedBytes = bufferedBytes === noBytes && Buffer.isBuffer(chunk) ? chunk : Buffer.concat([bufferedBytes, chunk]);
   }
   const flag = bufferedBytes.readUInt8(0);
   if (flag > compressedFlag) throw badRequest(`invalid gRPC message: unknown compression flag ${flag}`);
@@ -108,12 +110,13 @@ type Metadata = Readonly<Record<string, string>>;
 export function startResponse(stream: ServerHttp2Stream, metadata: Metadata = {}): void {
   if (!canRespond(stream)) return;
   stream.respond({ ...responseHeaders, ...metadata }, { waitForTrailers: true });
-  stream.once('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }));
+  stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }));
 }
 
 /** Adds the length prefix to a message. */
 export function encodeGrpcFrame(message: Uint8Array): Buffer {
-  const frame = Buffer.alloc(prefixSizeBytes + message.length);
+  const frame = Buffer.allocUnsafe(prefixSizeBytes + message.length);
+  frame[0] = 0;
   frame.writeUInt32BE(message.length, 1);
   frame.set(message, prefixSizeBytes);
   return frame;

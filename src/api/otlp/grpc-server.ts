@@ -31,6 +31,7 @@ import { lingerAndClose, sniffConnections, type DetectedProtocol } from '../http
 import { requireTls, tlsRequiredMessage } from '../http/tls.ts';
 import { describeJaegerCall, type JaegerDeps, jaegerMethods, type JaegerMethod } from '../jaeger/grpc-methods.ts';
 import type { ServerMetrics } from '../metrics/server-metrics.ts';
+import { ChunkReader } from './chunk-reader.ts';
 import {
   sendUnaryResponse,
   startResponse,
@@ -42,7 +43,7 @@ import {
   parseGrpcTimeoutMs,
 } from './grpc-framing.ts';
 import { checkHealth, type HealthOptions, type HealthWatch, watchHealth } from './grpc-health.ts';
-import { type IncomingBody, readChunks, codingNames, parseContentCoding, readBody } from './request-body.ts';
+import { type IncomingBody, codingNames, parseContentCoding, readBody } from './request-body.ts';
 import { sendRawResponse } from '../http/wrong-endpoint.ts';
 
 const traceService = 'opentelemetry.proto.collector.trace.v1.TraceService';
@@ -102,7 +103,7 @@ export interface GrpcOptions extends Omit<ServerOptions, 'corsOrigins'>, JaegerD
 export function createGrpcServer(options: GrpcOptions): GrpcServer {
   const { clock, limits, metrics } = options;
   const watches = new Set<HealthWatch>();
-  const healthCallCounts = new WeakMap<Http2Session, number>();
+  const callOptions: CallOptions = { ...options, watches, healthCallCounts: new WeakMap() };
   const sessions = new Set<ServerHttp2Session>();
   const server = createServer({
     settings: { maxConcurrentStreams: fixedLimits.streamsPerConnectionMax, initialWindowSize: streamWindowBytes },
@@ -140,7 +141,7 @@ export function createGrpcServer(options: GrpcOptions): GrpcServer {
     const metadata = { headers, rawHeaders, socket: stream.session?.socket };
     if (options.tls?.allowsPlaintext === false && stream.session?.encrypted !== true)
       failCall(stream, { code: failedPreconditionCode, message: tlsRequiredMessage });
-    else if (isGrpc(headers)) void new GrpcCall(stream, metadata, { ...options, watches, healthCallCounts }).serve();
+    else if (isGrpc(headers)) void new GrpcCall(stream, metadata, callOptions).serve();
     else rejectNonGrpcRequest(stream, options);
   });
   return {
@@ -224,7 +225,7 @@ class GrpcCall {
   readonly #headers: IncomingHttpHeaders;
   readonly #path: string;
   /** The request body. */
-  readonly #chunks: AsyncGenerator<Uint8Array, void, void>;
+  readonly #chunks: ChunkReader;
   readonly #options: CallOptions;
   readonly #startMs: number;
 
@@ -235,7 +236,7 @@ class GrpcCall {
     this.#headers = metadata.headers;
     this.#path = this.#headers[':path'] ?? '';
     this.#options = options;
-    this.#chunks = readChunks(stream);
+    this.#chunks = new ChunkReader(stream);
   }
 
   async serve(): Promise<void> {
@@ -251,8 +252,8 @@ class GrpcCall {
       );
       stream.close(constants.NGHTTP2_NO_ERROR);
     });
-    stream.once('end', cancelReadTimeout);
-    stream.once('close', () => {
+    stream.on('end', cancelReadTimeout);
+    stream.on('close', () => {
       cancelReadTimeout();
       cancelDeadline();
     });

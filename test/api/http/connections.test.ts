@@ -8,7 +8,7 @@ import { describe, expect, test, vi } from 'vitest';
 import { allocatePort } from '../../../src/cli/dev/local-ports.ts';
 import { limitConnections, type ConnectionManager } from '../../../src/api/http/connections.ts';
 import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
-import { readChunks } from '../../../src/api/otlp/request-body.ts';
+import { ChunkReader } from '../../../src/api/otlp/chunk-reader.ts';
 import { realClock } from '../../../src/platform/real/clock.ts';
 
 async function collectChunks(chunks: AsyncIterable<Uint8Array>): Promise<Uint8Array[]> {
@@ -34,7 +34,7 @@ async function startWithStalledRequest(): Promise<{
     method: 'POST',
     url: '/',
     handler: (request) => {
-      const body = collectChunks(readChunks(request.raw));
+      const body = collectChunks(new ChunkReader(request.raw));
       start({ body });
       return body;
     },
@@ -56,7 +56,7 @@ test('shutdown does not wait indefinitely for a body that never completes', asyn
 
 test('an aborted body results in a retryable error', async () => {
   const stream = new Readable({ read: () => undefined });
-  const body = collectChunks(readChunks(stream));
+  const body = collectChunks(new ChunkReader(stream));
   stream.destroy(new Error('aborted'));
   await expect(body).rejects.toMatchObject({ code: 'unavailable', message: expect.stringContaining('retry') });
 });
