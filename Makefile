@@ -141,7 +141,7 @@ fuzz: install ## fuzz the decoders against each other, by default for a minute; 
 	@node test/fuzz/main.ts $(call flag,TARGET,--target) $(call flag,SEED,--seed) $(call flag,INPUTS,--inputs) \
 	  $(call flag,FOR,--seconds)
 
-bench: install ## run the benchmarks, with a three-node etcd cluster as the baseline; ROUNDS=5, SECONDS=10, SPANS=n stored, PACK_AFTER=5m for default nodes, ONLY=load,steady,small,modes,lock,events,gateway,failover,latency,archive,archive-backlog,beside-archive,deletion,alerts,packs,peers,day,tenants; for packs, PARTS=size,ingest; for peers, PARTS=cpu,packed,restart,recent; for day, MESSY=1 and COPY_BASELINE=1; for peers and day, VICTORIA_TRACES=binary, QUERIES=text, DIR=directory to keep the stores in; for all three, RECORDING=file; for those and tenants, BASELINE=another checkout
+bench: install ## run the benchmarks, with a three-node etcd cluster as the baseline; ROUNDS=5, SECONDS=10, SPANS=n stored, PACK_AFTER=5m for default nodes, ONLY=load,steady,small,modes,lock,events,gateway,failover,latency,archive,archive-backlog,beside-archive,deletion,alerts,packs,peers,day,tenants; for packs, PARTS=size,ingest; for peers, PARTS=cpu,packed,restart,recent; for day, MESSY=1 and COPY_BASELINE=1; for peers and day, VICTORIA_TRACES=binary, QUERIES=text, DIR=directory to keep the stores in; for all three, RECORDING=file; for those, small and tenants, BASELINE=another checkout; for small, VICTORIA_TRACES=binary
 	@node bench/main.ts $(call flag,ROUNDS,--rounds) $(call flag,SECONDS,--seconds) $(call flag,SPANS,--spans) \
 	  $(call flag,KILLS,--kills) $(call flag,NODES,--nodes) $(call flag,ONLY,--only) $(call flag,DIR,--dir) \
 	  $(call flag,PARTS,--parts) $(call flag,RECORDING,--recording) $(call flag,BASELINE,--baseline) \

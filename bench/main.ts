@@ -33,9 +33,9 @@ const usage = `make bench ROUNDS=5 SECONDS=10 ONLY=load,failover, or node bench/
                     Other defaults: 24000000 for day, 10000000 for archive, 1000000 for packs, peers and for the backlog in latency, 200000 for tenants
   --parts PARTS     the parts to run: ${packsParts.join(',')} for packs, and ${peersParts.join(',')} for peers; the default is all
   --recording FILE  a recording for the packs, peers and day sections to store instead of generated spans (see bench/README.md)
-  --baseline DIR    another checkout for the packs, peers, day and tenants sections to compare with; for packs and tenants, the default is this one with packing off
-  --program FILE  the bin/quorate that the peers and day sections measure, such as a package's (default: this checkout's)
-  --victoria-traces FILE  a VictoriaTraces binary for the peers and day sections to compare with
+  --baseline DIR    another checkout for the packs, peers, day, small and tenants sections to compare with; for packs and tenants, the default is this one with packing off
+  --program FILE  the bin/quorate that the peers, day and small sections measure, such as a package's (default: this checkout's)
+  --victoria-traces FILE  a VictoriaTraces binary for the peers, day and small sections to compare with
   --queries TEXT    runs only the queries of the peers and day sections whose label contains the text
   --messy           adds resent exports, late spans, log records, a second tenant and a wrong clock to the day section
   --copy-baseline   in the day section, queries a copy of the baseline's store instead of loading this checkout

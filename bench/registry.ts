@@ -2,6 +2,7 @@
  * The sections of `make bench`, in the order in which they run. A section's key is the key of its result in the JSON
  * file, and its `name` is the value of `--only`.
  */
+import { smallExportBytes } from '../test/support/small-exports.ts';
 import { listDayFailures, renderDay } from './day/day-report.ts';
 import { type DaySettings, measureDay } from './day/day.ts';
 import type { MachineInfo } from './harness/measure.ts';
@@ -88,6 +89,12 @@ export const standaloneSections = {
     hasFailed: (result) => listDayFailures(result).length > 0,
     getWorkload: ({ bytesPerSpan }) => ({ nodes: 1, bytesPerSpan }),
   }),
+  small: defineStandalone({
+    name: 'small',
+    measure: (context) => measureSmallExports(context, context.peers.programs),
+    render: renderSmallExports,
+    getWorkload: () => ({ bytesPerSpan: smallExportBytes, spansPerBatch: 1 }),
+  }),
   tenants: defineStandalone({
     name: 'tenants',
     measure: ({ testbed, packs, spans = 200_000, ...options }) =>
@@ -118,7 +125,6 @@ export const standaloneSections = {
 /** These sections share one cluster. */
 export const sharedSections = {
   load: defineShared({ name: 'load', measure: compareWithEtcd }),
-  small: defineShared({ name: 'small', measure: measureSmallExports, render: renderSmallExports }),
   modes: defineShared({ name: 'modes', measure: measureModes, render: renderModes }),
   lock: defineShared({ name: 'lock', measure: measureSecurity, render: renderSecurity }),
   events: defineShared({ name: 'events', measure: measureEvents, render: renderEvents }),

@@ -2,7 +2,7 @@
  * `make starts`: measures a node's startup time, CPU and memory, alternating between the sources and the packaged build
  * in lib/. Each start is a fresh single-node cluster, with the compile cache warmed by the previous round.
  */
-import { cpSync, mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -10,15 +10,13 @@ import { LocalCluster } from '../src/cli/dev/local-cluster.ts';
 import { currentProgramPath } from '../src/cli/dev/local-process.ts';
 import { parsePositiveInteger } from './harness/command-line.ts';
 import { readCpuUs, readMemoryMiB, getPid, timeMs } from './harness/measure.ts';
+import { toPackagedProgram } from './harness/package.ts';
 import { median } from './harness/statistics.ts';
 import { formatTable } from './harness/table.ts';
 
 const { values } = parseArgs({ options: { rounds: { type: 'string', default: '10' } } });
 const rounds = parsePositiveInteger(values, 'rounds');
-const root = join(import.meta.dirname, '..');
 const directory = mkdtempSync(join(tmpdir(), 'quorate-starts-'));
-for (const path of ['bin/quorate', 'lib', 'package.json'])
-  cpSync(join(root, path), join(directory, path), { recursive: true });
 
 interface StartupCost {
   readonly ms: number;
@@ -39,7 +37,10 @@ async function measureStartup(program: string, dataDir: string): Promise<Startup
   }
 }
 
-const programs = { 'from source': currentProgramPath, 'packaged build': join(directory, 'bin/quorate') };
+const programs = {
+  'from source': currentProgramPath,
+  'packaged build': toPackagedProgram(currentProgramPath, directory),
+};
 const results = Object.entries(programs).map(([name, program]) => ({ name, program, starts: [] as StartupCost[] }));
 try {
   // Round 0 warms the caches and is discarded.

@@ -1,6 +1,6 @@
 /** Reads resource usage from the kernel: CPU time, memory, and bytes stored and written. Linux only. */
 import { execFile, execFileSync } from 'node:child_process';
-import { existsSync, readdirSync, readFileSync, statfsSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statfsSync, statSync, writeFileSync } from 'node:fs';
 import { cpus, loadavg, release, totalmem } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -46,12 +46,20 @@ function sumTimeFieldsUs(stat: string, field: number): number {
   return ((Number(fields[field - 3]) + Number(fields[field - 2])) * 1e6) / ticksPerSecond;
 }
 
+const readStatusKiB = (pid: number, name: string): number =>
+  Number(
+    new RegExp(`^${name}:\\s+(\\d+) kB`, 'm').exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1] ?? Number.NaN,
+  );
+
 /** Returns the resident anonymous and shared memory, which excludes the files that LevelDB maps. */
-export function readMemoryMiB(pid: number): number {
-  const status = readFileSync(`/proc/${pid}/status`, 'utf8');
-  const readKiB = (name: string): number =>
-    Number(new RegExp(`^${name}:\\s+(\\d+) kB`, 'm').exec(status)?.[1] ?? Number.NaN);
-  return (readKiB('RssAnon') + readKiB('RssShmem')) / 1024;
+export const readMemoryMiB = (pid: number): number =>
+  (readStatusKiB(pid, 'RssAnon') + readStatusKiB(pid, 'RssShmem')) / 1024;
+
+/** Returns a function that reports the highest resident memory of any of the processes since this call, in MB. */
+export function startPeakMemoryMeter(pids: readonly number[]): () => number {
+  const resetPeakCommand = '5';
+  for (const pid of pids) writeFileSync(`/proc/${pid}/clear_refs`, resetPeakCommand);
+  return () => (1024 * Math.max(...pids.map((pid) => readStatusKiB(pid, 'VmHWM')))) / 1e6;
 }
 
 /** Returns a directory's disk usage in bytes, and the part used by ballast files, which only reserve space. */

@@ -145,7 +145,10 @@ export class Testbed {
 }
 
 /** Starts a gateway with these upstream flags. The caller stops it; otherwise it is killed when this process exits. */
-export async function startGateway(upstreamFlags: readonly string[]): Promise<LocalGateway> {
+export async function startGateway(
+  upstreamFlags: readonly string[],
+  program = currentProgramPath,
+): Promise<LocalGateway> {
   const gateway = new LocalGateway({
     id: 'gateway',
     backendFlags: upstreamFlags,
@@ -153,6 +156,7 @@ export async function startGateway(upstreamFlags: readonly string[]): Promise<Lo
     grpc: `127.0.0.1:${await allocatePort()}`,
     environment: { QUORATE_LOG_LEVEL: 'warn' },
   });
+  gateway.program = program;
   process.once('exit', () => gateway.killWithoutWaiting());
   await gateway.start();
   return gateway;

@@ -1,170 +1,152 @@
 /**
- * Measures CPU time per export by export size: directly to the nodes, and through a gateway, whose CPU time is
- * included. The baseline is an OpenTelemetry Collector that decodes each export and drops it (see collector/). The
- * servers alternate in short phases, so that background load affects them equally.
+ * The `small` section: exports of one span, sent to the leader of a packaged cluster, and optionally to a baseline and
+ * to VictoriaTraces. The stores take turns in each round, so that background load affects them equally.
  */
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
-import { connect } from 'node:net';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
-import { allocatePort } from '../../src/cli/dev/local-ports.ts';
-import { pluralize } from '../../src/common/format.ts';
+import type { LocalCluster } from '../../src/cli/dev/local-cluster.ts';
+import { type SmallExportFormat, sendSmallExports } from '../../test/support/small-exports.ts';
+import { fetchJson, withClient } from '../harness/clients.ts';
 import { logProgress } from '../harness/command-line.ts';
-import { getPid, startCpuMeter } from '../harness/measure.ts';
-import type { SharedClusterContext } from '../harness/section-context.ts';
-import { startGateway } from '../harness/testbed.ts';
-import { summarizeRatios } from '../harness/statistics.ts';
-import { formatFigure, formatVerdict, formatTable, formatMedian } from '../harness/table.ts';
-import { LoadGenerator } from '../load/generator.ts';
-import { closedLoop } from '../load/load-messages.ts';
+import { getPid, startCpuMeter, startPeakMemoryMeter } from '../harness/measure.ts';
+import { toPackagedProgram } from '../harness/package.ts';
+import type { SectionContext } from '../harness/section-context.ts';
+import { summarizeLatency, summarizeRatios, sum, sumBy } from '../harness/statistics.ts';
+import { formatColumns, formatMedian, formatRounds, formatRoundStats } from '../harness/table.ts';
+import { startGateway, type Testbed } from '../harness/testbed.ts';
+import type { PeersSettings } from '../peers/peers.ts';
+import { type StoreName, VictoriaTracesStore } from '../peers/stores.ts';
 
-type ServerName = 'Quorate' | 'gateway' | 'Collector';
+type Route = SmallExportFormat | 'gateway';
 
-/** CPU microseconds per export, one value per round. */
-export interface SmallExportsResult {
-  readonly spans: number;
-  readonly inFlight: number;
-  readonly cpuUs: Readonly<Partial<Record<ServerName, readonly number[]>>>;
-}
-
-interface Server {
-  readonly name: ServerName;
+interface Target {
+  readonly store: StoreName;
+  readonly route: Route;
+  readonly url: string;
+  /** The processes whose CPU time counts. */
   readonly pids: readonly number[];
-  readonly urls: readonly string[];
-  readonly generator: LoadGenerator;
 }
 
-/** Maximum ratio of Quorate's CPU time to the Collector's, keyed by `<spans>x<inFlight>`. */
-const maxCpuRatios: Readonly<Record<string, number>> = {
-  '1x16': 4,
-  '1x128': 2,
-  '50x16': 2,
-  '50x128': 1.2,
-  '512x16': 1.5,
-};
-const exportSizes = [1, 50, 512];
-const concurrencies = [1, 16, 128];
-const host = '127.0.0.1';
-const startTimeoutMs = 20_000;
-/** The first warm-up is long, because a Node.js process uses twice as much CPU until V8 has optimized its code. */
-const warmUp = { firstSeconds: 40, seconds: 5, inFlight: 16 } as const;
-/** A short warm-up before each phase, because a server that has been idle has cold caches. */
-const phaseWarmUpSeconds = 0.7;
+interface Round {
+  readonly exportsPerSecond: number;
+  readonly p50Ms: number;
+  readonly p99Ms: number;
+  readonly cpuUs: number;
+  /** The resident memory of the largest process, including mapped files. */
+  readonly peakMB: number;
+  readonly failureCount: number;
+}
 
-export async function measureSmallExports(context: SharedClusterContext): Promise<SmallExportsResult[]> {
-  const { quorate, rounds } = context;
-  const seconds = Math.ceil(context.seconds / 4);
-  const nodeUrls = quorate.cluster.nodes.map(({ http }) => http);
-  const servers: Server[] = [];
-  const addServer = (name: ServerName, urls: readonly string[], pids: readonly number[]): void => {
-    servers.push({ name, urls, pids, generator: new LoadGenerator() });
-  };
-  const gateway = await startGateway(['--members', nodeUrls.join()]);
-  let collector: ChildProcess | undefined;
-  try {
-    const nodePids = quorate.cluster.nodes.map(getPid);
-    addServer('Quorate', nodeUrls, nodePids);
-    addServer('gateway', [gateway.http], [...nodePids, getPid(gateway)]);
-    if (spawnSync('otelcol', ['--version']).error === undefined) {
-      const port = await allocatePort();
-      collector = await startCollector(port);
-      addServer('Collector', [`http://${host}:${port}`], [collector.pid ?? 0]);
-    } else
-      logProgress(
-        'otelcol was not found, so the Collector column will be empty: build it as described in bench/sections/collector/build.yaml, and add it to the PATH',
-      );
-    const results: SmallExportsResult[] = [];
-    for (const spans of exportSizes) {
-      for (const [index, server] of servers.entries()) await warmUpServer(server, spans, index);
-      for (const inFlight of concurrencies) {
-        logProgress(`${spans} spans per export, ${inFlight} in flight`);
-        const cpuUsByServer: Partial<Record<ServerName, number[]>> = {};
-        for (let round = 0; round < rounds; round += 1) {
-          for (const server of round % 2 === 0 ? servers : servers.toReversed())
-            (cpuUsByServer[server.name] ??= []).push(await measureCpuUsPerExport(server, { spans, inFlight, seconds }));
-        }
-        results.push({ spans, inFlight, cpuUs: cpuUsByServer });
-      }
-    }
-    return results;
-  } finally {
-    for (const { generator } of servers) generator.stop();
-    collector?.kill('SIGKILL');
-    await gateway.stop();
+export interface SmallExportsRow extends Pick<Target, 'store' | 'route'> {
+  readonly connections: number;
+  readonly rounds: readonly Round[];
+}
+
+const maxConnections = 256;
+const cases: readonly (readonly [Route, connections: number])[] = [
+  ['protobuf', 1],
+  ['protobuf', 16],
+  ['protobuf', maxConnections],
+  ['grpc', maxConnections],
+  ['json', maxConnections],
+  ['gateway', maxConnections],
+];
+/** V8 needs about 100,000 requests to optimize the code. */
+const warmUpExportCount = 150_000;
+
+export async function measureSmallExports(
+  { testbed, rounds, seconds }: SectionContext,
+  programs: PeersSettings['programs'],
+): Promise<SmallExportsRow[]> {
+  await using stack = new AsyncDisposableStack();
+  const targets: Target[] = [];
+  for (const store of ['Quorate', 'baseline'] as const) {
+    const program = programs[store];
+    if (program !== undefined) targets.push(...(await startQuorate(store, program, testbed, stack)));
   }
-}
-
-async function warmUpServer({ name, generator, urls }: Server, spansPerBatch: number, index: number): Promise<void> {
-  const nodes = urls.map((http) => ({ http, grpc: new URL(http).host }));
-  const seed = 100_000 + 10 * spansPerBatch + index;
-  await generator.setUp({
-    target: { kind: 'quorate', nodes, credentials: null },
-    batches: Math.max(32, Math.round(8_192 / spansPerBatch)),
-    spansPerBatch,
-    seed,
-  });
-  const { inFlight } = warmUp;
-  const seconds = spansPerBatch === exportSizes[0] && name !== 'Collector' ? warmUp.firstSeconds : warmUp.seconds;
-  await generator.run({ seconds, ...closedLoop(inFlight) });
-}
-
-async function measureCpuUsPerExport(
-  { generator, pids }: Server,
-  { spans, inFlight, seconds }: { readonly spans: number; readonly inFlight: number; readonly seconds: number },
-): Promise<number> {
-  await generator.run({ seconds: phaseWarmUpSeconds, ...closedLoop(inFlight) });
-  const readUsedUs = startCpuMeter(pids);
-  const { spansAcked } = await generator.run({ seconds, ...closedLoop(inFlight) });
-  return (readUsedUs() * spans) / spansAcked;
-}
-
-/** Resolves once the Collector listens. It is killed when this process exits, at the latest. */
-async function startCollector(port: number): Promise<ChildProcess> {
-  const config = join(import.meta.dirname, 'collector', 'receive-and-drop.yaml');
-  const child = spawn('otelcol', ['--config', config], { env: { ...process.env, PORT: String(port) } });
-  process.once('exit', () => child.kill('SIGKILL'));
-  let stderrTail = '';
-  child.stdout?.resume();
-  child.stderr?.on('data', (text: Buffer) => (stderrTail = `${stderrTail}${text.toString()}`.slice(-2_000)));
-  const deadlineMs = performance.now() + startTimeoutMs;
-  while (!(await isListening(port))) {
-    if (child.exitCode !== null || performance.now() > deadlineMs)
-      throw new Error(`${child.spawnfile} failed to start: ${stderrTail}`);
-    await delay(50);
+  if (programs.VictoriaTraces !== undefined) {
+    const store = new VictoriaTracesStore(programs.VictoriaTraces, join(testbed.directory, 'small-victoria-traces'));
+    stack.defer(() => store.stop());
+    await store.start();
+    const url = `${store.url}/insert/opentelemetry/v1/traces`;
+    targets.push({ store: store.name, route: 'protobuf', url, pids: [store.pid] });
   }
-  return child;
+  const rows: SmallExportsRow[] = [];
+  const coldTargets = new Set(targets);
+  for (const [route, connections] of cases) {
+    logProgress(`exports of one span: ${route}, ${connections} in flight`);
+    const turns = targets
+      .filter((target) => target.route === route)
+      .map((target) => ({ target, rounds: [] as Round[] }));
+    for (const { target } of turns)
+      if (coldTargets.delete(target))
+        await sendSmallExports({ ...toLoad(target), connections: maxConnections, exportCount: warmUpExportCount });
+    for (let round = 0; round < rounds; round += 1)
+      for (const turn of round % 2 === 0 ? turns : turns.toReversed())
+        turn.rounds.push(await measureRound(turn.target, connections, seconds));
+    rows.push(...turns.map((turn) => ({ store: turn.target.store, route, connections, rounds: turn.rounds })));
+  }
+  return rows;
 }
 
-const isListening = (port: number): Promise<boolean> =>
-  new Promise((resolve) => {
-    const socket = connect({ port, host }, () => {
-      socket.destroy();
-      resolve(true);
-    });
-    socket.once('error', () => resolve(false));
-  });
-
-export function renderSmallExports(results: readonly SmallExportsResult[]): string[] {
-  const rows = results.map(({ spans, inFlight, cpuUs: { Quorate = [], gateway = [], Collector = [] } }) => {
-    const maxRatio = maxCpuRatios[`${spans}x${inFlight}`];
-    const ratio = summarizeRatios(Quorate, Collector).median;
-    const verdict = maxRatio === undefined || Number.isNaN(ratio) ? '' : formatVerdict(ratio <= maxRatio);
-    return [
-      `${pluralize(spans, 'span')}, ${inFlight} in flight`,
-      ...[Collector, gateway, Quorate].map((rounds) => (rounds.length === 0 ? '' : formatMedian(rounds))),
-      Number.isNaN(ratio) ? '' : formatFigure(ratio),
-      maxRatio === undefined ? '' : String(maxRatio),
-      verdict,
-    ];
-  });
-  const header = [
-    'CPU us per export',
-    'Collector',
-    'through a gateway',
-    'Quorate',
-    'Quorate / Collector',
-    'target',
-    '',
+async function startQuorate(
+  store: StoreName,
+  checkoutProgram: string,
+  testbed: Testbed,
+  stack: AsyncDisposableStack,
+): Promise<Target[]> {
+  const program = toPackagedProgram(checkoutProgram, testbed.directory);
+  const cluster = await testbed.startCluster({}, `small-${store}`, { program });
+  stack.defer(() => testbed.removeCluster(cluster));
+  const gateway = await startGateway(['--members', cluster.nodes.map(({ http }) => http).join()], program);
+  stack.defer(async () => void (await gateway.stop()));
+  const { http, grpc } = cluster.node(await fetchLeaderId(cluster));
+  const pids = cluster.nodes.map(getPid);
+  return [
+    { store, route: 'protobuf', url: `${http}/v1/traces`, pids },
+    { store, route: 'json', url: `${http}/v1/traces`, pids },
+    { store, route: 'grpc', url: `http://${grpc}`, pids },
+    { store, route: 'gateway', url: `${gateway.http}/v1/traces`, pids: [...pids, getPid(gateway)] },
   ];
-  return formatTable(header, rows);
+}
+
+const fetchLeaderId = (cluster: LocalCluster): Promise<string> =>
+  withClient(
+    cluster.node('n1').http,
+    async (client) => (await fetchJson<{ leader: string }>(client, '/api/v1/cluster', 5_000)).leader,
+  );
+
+const toLoad = ({ url, route }: Target) => ({ url, format: route === 'gateway' ? 'protobuf' : route }) as const;
+
+async function measureRound(target: Target, connections: number, seconds: number): Promise<Round> {
+  const readUsedUs = startCpuMeter(target.pids);
+  const readPeakMB = startPeakMemoryMeter(target.pids);
+  const result = await sendSmallExports({ ...toLoad(target), connections, seconds });
+  const { count, p50, p99 } = summarizeLatency(result.latenciesMs);
+  return {
+    exportsPerSecond: count / result.seconds,
+    p50Ms: p50,
+    p99Ms: p99,
+    cpuUs: readUsedUs() / count,
+    peakMB: readPeakMB(),
+    failureCount: sum(Object.values(result.failures)),
+  };
+}
+
+export function renderSmallExports(rows: readonly SmallExportsRow[]): string[] {
+  const list = (row: SmallExportsRow | undefined, figure: keyof Round): number[] =>
+    row?.rounds.map((round) => round[figure]) ?? [];
+  const formatRatio = (row: SmallExportsRow, figure: keyof Round): string => {
+    const own = rows.find(({ route, connections }) => route === row.route && connections === row.connections);
+    return own === row ? '' : formatRoundStats(summarizeRatios(list(own, figure), list(row, figure)));
+  };
+  return formatColumns(rows, {
+    'exports of one span': ({ route, connections, store }) => `${route}, ${connections} in flight: ${store}`,
+    'per second': (row) => formatRounds(list(row, 'exportsPerSecond')),
+    'p50 ms': (row) => formatMedian(list(row, 'p50Ms')),
+    'p99 ms': (row) => formatMedian(list(row, 'p99Ms')),
+    'CPU us': (row) => formatRounds(list(row, 'cpuUs')),
+    'Quorate / this': (row) => formatRatio(row, 'cpuUs'),
+    'peak MB': (row) => formatMedian([Math.max(...list(row, 'peakMB'))]),
+    failed: ({ rounds }) => String(sumBy(rounds, ({ failureCount }) => failureCount)),
+  });
 }
