@@ -41,8 +41,7 @@ function createLimitedCgroup(): string | null {
 }
 
 test(`ingests, packs, indexes and counts spans within ${limitMiB} MiB`, async ({ skip }) => {
-  const cgroup = createLimitedCgroup();
-  if (cgroup === null) return skip('creating a cgroup with a memory limit requires root');
+  const cgroup = createLimitedCgroup() ?? skip('creating a cgroup with a memory limit requires root');
   const directory = createTestDirectory('memory-limit');
   const cluster = await LocalCluster.prepare({
     nodes: 1,
@@ -50,7 +49,7 @@ test(`ingests, packs, indexes and counts spans within ${limitMiB} MiB`, async ({
     environment: { QUORATE_PACK_AFTER: '5s' },
     wrapper: () => ['sh', '-c', 'echo $$ >"$0" && exec "$@"', join(cgroup, 'cgroup.procs')],
   });
-  onTestFinished(() => cluster.stop());
+  onTestFinished(async () => void (await cluster.stop()));
   const node = cluster.node('n1');
   node.program = toPackagedProgram(currentProgramPath, directory);
   await node.start();

@@ -89,7 +89,7 @@ const pollIntervalMs = 10;
 const maxWriteLifetimeMs = 3 * limits.writeDeadlineMs;
 
 const hasConflictIn = (conflicts: readonly PolicyConflict[], settings: readonly ConflictSetting[]): boolean =>
-  conflicts.length > 0 && conflicts.some(({ setting }) => settings.includes(setting));
+  conflicts.some(({ setting }) => settings.includes(setting));
 
 export class PolicyGuard {
   readonly #options: PolicyGuardOptions;

@@ -4,8 +4,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { ChunkReader } from '../../../src/api/otlp/chunk-reader.ts';
 
-const readAll = async (stream: PassThrough): Promise<string> =>
-  Buffer.concat(await Array.fromAsync(new ChunkReader(stream))).toString();
+const readAll = (stream: PassThrough): Promise<string> => text(new ChunkReader(stream));
 
 describe.each(['before', 'during'])('if it happens %s the read', (when) => {
   async function readAround(act: (stream: PassThrough) => void): Promise<string> {
