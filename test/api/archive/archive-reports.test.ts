@@ -140,7 +140,8 @@ test('`archive files` selects files by the start of their spans, however late th
   };
   const paths = await listPaths();
   expect(paths.toSorted()).toEqual(globSync(join(archive.location, 'spans/**/*.parquet')).toSorted());
-  expect(await listPaths('--to', new Date(startMs - dayMs).toISOString())).toEqual(paths.slice(-1));
+  // The archive can start a file between any two exports, so the late span need not be in the last one.
+  expect(await listPaths('--to', new Date(startMs - dayMs).toISOString())).toEqual([expect.toBeOneOf(paths.slice(1))]);
   expect(await listPaths('--to', range.from)).toEqual([]);
   expect((await listPaths('--records')).toSorted()).toEqual(
     globSync(join(archive.location, 'logs/**/*.parquet')).toSorted(),

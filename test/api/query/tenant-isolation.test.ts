@@ -78,7 +78,6 @@ const extraRequests: Readonly<Record<string, readonly string[]>> = {
   'GET /tempo/api/search/tag/*': ['user/values'],
   'GET /tempo/api/v2/search/tag/*': ['span.user/values', 'event.note/values'],
 };
-const comparedRoutes = Object.keys({ ...requestsByRoute, ...extraRequests });
 
 const declaredRoutes: readonly Route[] = Object.values(routes);
 const clusterRoutes = declaredRoutes.filter(
@@ -94,7 +93,11 @@ const statusRoutes = [
   'prices',
   'deletions/allowed',
   'tenants',
+  'query-warnings',
 ].map((path) => `GET /api/v1/${path}`);
+const comparedRoutes = Object.keys({ ...requestsByRoute, ...extraRequests }).filter(
+  (route) => !statusRoutes.includes(route),
+);
 const separatelyTestedRoutes = [
   // These have their own tests below.
   ...['GET /api/v1/tail', 'POST /api/v1/traces/join', 'GET,POST,DELETE /mcp', 'GET,POST,DELETE /tempo/api/mcp'],
