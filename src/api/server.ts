@@ -161,8 +161,10 @@ export async function createHttpServer(
       response.setHeader(strictTenantsHeader, '1').setHeader(strictServicesHeader, '1');
     if (!tracker.admitRequest(request, response) || originPolicy.applyCors(request, response)) return;
     reportUploadProgress(request, response, options.clock);
-    // During shutdown, Fastify handles all requests, because it asks clients to close their connections.
-    if (!isClosing && tryFastPathExport(request, response, options)) return;
+    // During shutdown, Fastify handles all requests, because it asks clients to close their connections. A port with
+    // a path prefix has no OTLP route.
+    const allowsFastPath = !isClosing && !pathPrefixByPort.has(request.socket.localPort);
+    if (allowsFastPath && tryFastPathExport(request, response, options)) return;
     for (const listener of fastifyListeners) listener(request, response);
   });
   return {

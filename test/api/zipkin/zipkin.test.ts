@@ -355,3 +355,16 @@ test('with --zipkin-port and --jaeger-port, serves each API on its own port', as
   expect(await (await fetch(`http://127.0.0.1:${jaeger}/api/services`)).json()).toMatchObject({ data: [] });
   await portNode.stop();
 });
+
+test.each([
+  ['application/json', '{}'],
+  ['application/x-protobuf', ''],
+])('the port of a query API does not accept OTLP exports in %s', async (contentType, body) => {
+  const port = await allocatePort();
+  const portNode = await TestNode.start({ toolPorts: { jaeger: { host: '127.0.0.1', port } } });
+  const headers = { 'content-type': contentType };
+  const response = await fetch(`http://127.0.0.1:${port}/v1/traces`, { method: 'POST', headers, body });
+  await response.arrayBuffer();
+  await portNode.stop();
+  expect(response.status).toBe(404);
+});
