@@ -293,7 +293,10 @@ test('a cell that runs 1.1.0 rejects the new fields, and its blocks keep their s
   // Packing verifies that each block is rebuilt byte for byte.
   await packLog(node);
   for (const request of requests) await eventually(request, async () => (await fetch(`${url}/api/v1/${request}`)).ok);
-  expect(await getJson(`${node.http}/api/v1/traces`, { q: 'to:rates.example', timeout: 'max' })).toHaveProperty('traces.length', 4);
+  expect(await getJson(`${node.http}/api/v1/traces`, { q: 'to:rates.example', timeout: 'max' })).toHaveProperty(
+    'traces.length',
+    4,
+  );
   for (const [service, to] of [
     ['before', undefined],
     ['after', 'rates.example'],
