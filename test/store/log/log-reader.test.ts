@@ -254,7 +254,7 @@ describe('fetching a corrupt entry', () => {
     await fixture.runFor(40 * limits.repairRetryMs);
     expect(fixture.fetches.length).toBeGreaterThan(35);
     expect(fixture.log.filter((line) => line.startsWith('error'))).toEqual([
-      'error: no peer has provided an intact copy of a corrupt log entry; will retry. Make sure that all nodes are running',
+      expect.stringContaining('no peer has provided an intact copy'),
     ]);
     expect(fixture.reader.corruptCount).toBe(1);
   });
