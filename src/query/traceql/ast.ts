@@ -16,11 +16,14 @@ export type ValueType = 'string' | 'int' | 'float' | 'bool' | 'duration' | 'stat
 export type Scalar = string | bigint | number | boolean;
 export type TraceqlValue = Scalar | readonly Scalar[] | undefined;
 
+/** A response cannot distinguish an array of one element from that element, so both belong to one group. */
+export const toGroupValue = (value: TraceqlValue): TraceqlValue =>
+  typeof value === 'object' && value.length === 1 ? value[0] : value;
+
 /** Returns a key for grouping. Values of different types have different keys, as do arrays of such values. */
 export function toValueKey(value: TraceqlValue): string {
-  if (typeof value !== 'object') return `${typeof value} ${String(value)}`;
-  // A response cannot distinguish a single element from the scalar.
-  return value.length === 1 ? toValueKey(value[0]) : `object ${JSON.stringify(value.map(toValueKey))}`;
+  const group = toGroupValue(value);
+  return `${typeof group} ${typeof group === 'object' ? JSON.stringify(group.map(toValueKey)) : String(group)}`;
 }
 
 export type AttributeField = {

@@ -7,7 +7,7 @@
  */
 import { limits } from '../../common/limits.ts';
 import { runSync } from '../../platform/executor.ts';
-import { type Metric, toValueKey } from './ast.ts';
+import { type Metric, toGroupValue, toValueKey } from './ast.ts';
 import {
   applySeriesFilters,
   bucketLabel,
@@ -64,7 +64,7 @@ export interface SeriesKey {
 
 export const toSeriesKey = (labels: Labels): SeriesKey => ({
   id: joinKeys(labels.map(({ value }) => toValueKey(value))),
-  labels,
+  labels: labels.map((label) => ({ ...label, value: toGroupValue(label.value) })),
 });
 
 /**

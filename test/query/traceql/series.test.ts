@@ -21,6 +21,13 @@ test('topk finds a series that arrives after 1,500 others, also after a merge', 
     expect(series.toTimeSeries(null)).toMatchObject([{ labels: [{ value: 'busiest' }], samples: [{ value: 200 }] }]);
 });
 
+test('labels a series with the scalar, even if an array of that one element arrives first', () => {
+  const series = createSeries('count_over_time() by (span.user)');
+  series.addValue(toSeriesKey([{ name: 'span.user', value: ['ann'], type: 'any' }]), 0, 0, 1);
+  series.addValue(toUserKey('ann'), 0, 0, 1);
+  expect(series.toTimeSeries(null)).toMatchObject([{ labels: [{ value: 'ann' }], samples: [{ value: 2 }] }]);
+});
+
 test.for([
   'rate()',
   ...['min', 'max', 'sum', 'avg', 'histogram'].map((fn) => `${fn}_over_time(duration)`),
