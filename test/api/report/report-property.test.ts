@@ -103,12 +103,14 @@ let archived: TestNode;
 let cells: FederatedCells;
 
 beforeAll(async () => {
-  const options = { archive: { location: join(directory, 'archive'), everyMs: 1_000, keep: [], duckdb: null } };
+  // By default, a node rejects the record that names no span.
+  const logs = 'all' as const;
+  const options = { logs, archive: { location: join(directory, 'archive'), everyMs: 1_000, keep: [], duckdb: null } };
   [whole, expired, archived, cells] = await Promise.all([
-    TestNode.start(),
-    TestNode.start(),
+    TestNode.start({ logs }),
+    TestNode.start({ logs }),
     TestNode.start(options),
-    FederatedCells.start(2),
+    Promise.all([TestNode.start({ logs }), TestNode.start({ logs })]).then((nodes) => FederatedCells.fromNodes(nodes)),
   ]);
   const cellUrls = cells.nodes.map(({ url }) => url);
   for (const urls of [[whole.url], [expired.url], cellUrls]) await store(urls, true);
@@ -116,7 +118,7 @@ beforeAll(async () => {
   const { appliedIndex } = await getJson<{ appliedIndex: number }>(`${expired.url}/api/v1/cluster`);
   await expired.stopAndKeepData();
   await trimLog(expired.dataDir, appliedIndex);
-  expired = await TestNode.start({}, expired.dataDir);
+  expired = await TestNode.start({ logs }, expired.dataDir);
   for (const urls of [[whole.url], [expired.url], [archived.url], cellUrls]) await store(urls, false);
 });
 afterAll(() => Promise.all([whole.stop(), expired.stop(), archived.stop(), cells.stop()]));
