@@ -1,9 +1,8 @@
 /** Turns the arguments of `quorate init` into the settings of each host, and rejects those that contradict each other. */
-import { isIP } from 'node:net';
 import { dayMs, minuteMs } from '../../common/units.ts';
 import type { ResolvedSettings } from '../../config/command-flags.ts';
-import { formatDurationFlag, parseHost, splitList } from '../../config/flag-values.ts';
-import type { initSettings } from '../commands/server/init-settings.ts';
+import { formatDurationFlag, splitList } from '../../config/flag-values.ts';
+import { type initSettings, parseHostName } from '../commands/server/init-settings.ts';
 import { ConfigError, InvalidValue, rejectOrphanFlags, toVariableName } from '../../config/settings.ts';
 import { allInterfaces, hostsOverlap, isLoopback } from '../../platform/hosts.ts';
 import { formatAddress } from '../../platform/pipe.ts';
@@ -50,7 +49,7 @@ export function planDeployment(hostArguments: readonly string[], settings: InitS
   rejectContradictions(settings);
   const hosts = planHosts(hostNames, settings);
   const gateway = planGateway(hosts, settings);
-  const sharedName = settings['shared-name'] === null ? null : parseHostName(settings['shared-name']);
+  const sharedName = settings['shared-name'];
   const targets = settings.gateway === null || gateway === null ? hostNames : gateway.hosts;
   if (sharedName === null && (settings.gateway?.length ?? 0) > 1)
     throw new ConfigError('several --gateway hosts require --shared-name, because applications use one address.');
@@ -76,7 +75,7 @@ function planGateway(nodes: readonly HostPlan[], settings: InitSettings): Gatewa
   if (settings.gateway === null && nodes.length === 1) return null;
   const isNodeHost = (host: string): boolean => nodes.some((node) => hostsOverlap(node.host, host));
   const freeLoopback = [1, 2, 3, 4, 5, 6].map((last) => `127.0.0.${last}`).find((host) => !isNodeHost(host)) ?? '';
-  const hosts = settings.gateway?.map(parseHostName) ?? [freeLoopback];
+  const hosts = settings.gateway ?? [freeLoopback];
   const [firstHost = ''] = hosts;
   const occupiedHost = hosts.find(isNodeHost);
   if (occupiedHost !== undefined)
@@ -153,17 +152,14 @@ const toEnvironment = (values: Readonly<Record<string, string | null>>): Environ
     Object.entries(values).flatMap(([name, value]) => (value === null ? [] : [[toVariableName(name), value]])),
   );
 
-function parseHostName(text: string): string {
-  const host = parseHost(text.toLowerCase().replace(/^\[(.*)\]$/, '$1'));
+function parseHostArgument(text: string): string {
+  const host = parseHostName(text);
   if (host instanceof InvalidValue) throw new ConfigError(`${JSON.stringify(text)} ${host.reason}.`);
-  // The name becomes part of certificates, environment files and printed commands.
-  if (isIP(host) === 0 && !/^(?![\d.]+$)[a-z\d][a-z\d._-]*(?<!\.)$/.test(host))
-    throw new ConfigError(`${JSON.stringify(text)} is not a valid host. Use a plain hostname or IP address.`);
   return host;
 }
 
 function parseHosts(hostArguments: readonly string[]): string[] {
-  const hosts = hostArguments.flatMap(splitList).map(parseHostName);
+  const hosts = hostArguments.flatMap(splitList).map(parseHostArgument);
   const localHint = 'For three nodes on this machine, use 127.0.0.1 127.0.0.2 127.0.0.3.';
   if (![1, 3, 5].includes(hosts.length))
     throw new ConfigError(

@@ -1,6 +1,7 @@
 /** The flags of `quorate init`, from which src/cli/init plans a deployment. */
+import { isIP } from 'node:net';
 import { parseRetentionRules } from '../../../config/archive-flags.ts';
-import { createBooleanSetting, parseCount, parseDirectory, splitList } from '../../../config/flag-values.ts';
+import { createBooleanSetting, parseCount, parseDirectory, parseHost, splitList } from '../../../config/flag-values.ts';
 import { nodeSettings } from '../../../config/node-flags.ts';
 import { InvalidValue, defineSettings } from '../../../config/settings.ts';
 import { backupSettings } from '../data/backup.ts';
@@ -21,6 +22,23 @@ const parseLocationWith =
       return new InvalidValue('is neither an absolute path nor a bucket. Use /srv/DIRECTORY or s3://BUCKET/PREFIX');
     return rejectSpecialCharacters(location.replace(/^s3:/, ''), './@+=-') ?? location;
   };
+
+/** Accepts only plain names, because they become part of certificates, environment files and printed commands. */
+export function parseHostName(text: string): string | InvalidValue {
+  const host = parseHost(text.toLowerCase().replace(/^\[(.*)\]$/, '$1'));
+  if (host instanceof InvalidValue || isIP(host) !== 0 || /^(?![\d.]+$)[a-z\d][a-z\d._-]*(?<!\.)$/.test(host))
+    return host;
+  return new InvalidValue('is not a valid host. Use a plain hostname or IP address');
+}
+
+function parseHostNames(text: string): string[] | InvalidValue {
+  const hosts: string[] = [];
+  for (const host of splitList(text).map(parseHostName)) {
+    if (host instanceof InvalidValue) return host;
+    hosts.push(host);
+  }
+  return hosts.length > 0 ? hosts : new InvalidValue('is empty. Specify a host name or an IP address');
+}
 
 export const initSettings = defineSettings({
   retention: {
@@ -64,10 +82,7 @@ export const initSettings = defineSettings({
     placeholder: 'HOST,...',
     description:
       'Hosts that run a gateway, which gives applications one address for all nodes. Use 127.0.0.1 for a gateway on each application host. Several hosts require --shared-name.',
-    parse: (text: string) => {
-      const hosts = splitList(text);
-      return hosts.length > 0 ? hosts : new InvalidValue('is empty. Specify a host name or an IP address');
-    },
+    parse: parseHostNames,
     default: '<none>',
   },
   'shared-name': {
@@ -75,7 +90,7 @@ export const initSettings = defineSettings({
     placeholder: 'HOST',
     description:
       'DNS name or load balancer that leads to all gateways, or without --gateway to all nodes, on the same ports. Applications use it, and the certificates contain it.',
-    parse: (text: string) => text,
+    parse: parseHostName,
     default: '<none>',
   },
   output: {
