@@ -1,6 +1,7 @@
 /** Every unambiguous value is accepted in the forms that users, Docker, Kubernetes, Windows and YAML produce. */
 import { describe, expect, test } from 'vitest';
 import { restoreSettings } from '../../src/cli/commands/data/restore.ts';
+import { resolveReportRange } from '../../src/cli/commands/trace/report-range.ts';
 import { searchSettings } from '../../src/cli/commands/trace/trace-search.ts';
 import { readCommandSettings } from '../../src/config/command-flags.ts';
 import { parseTime } from '../../src/config/flag-values.ts';
@@ -156,7 +157,8 @@ describe('timestamps', () => {
   ])('parses the absolute time %s', (text) => expect(parseTime(text)).toBe(new Date(ms).toISOString()));
   test.each(['1h', '-1h', 'now-1h', '1 hour ago'])('parses the relative time %s', (text) => {
     const beforeMs = Date.now();
-    const { from } = readCommandSettings(searchSettings, { flags: { from: text }, environment: {} });
+    const settings = readCommandSettings(searchSettings, { flags: { from: text }, environment: {} });
+    const { from } = resolveReportRange(settings);
     const nowMs = Date.parse(from ?? '') + 3_600_000;
     expect(nowMs).toBeGreaterThanOrEqual(beforeMs);
     expect(nowMs).toBeLessThanOrEqual(Date.now());

@@ -110,8 +110,11 @@ test('a node of an earlier release receives only requests for the default tenant
   ).text();
   member.onRequest = ({ url = '' }, response) => {
     paths.push(url);
-    response.writeHead(200, { 'quorate-mode': 'cp', 'quorate-applied-index': '1', 'content-type': 'application/json' });
-    response.end(url === '/v1/traces' ? '' : emptySearchResult);
+    const headers = { 'quorate-mode': 'cp', 'quorate-applied-index': '1', 'content-type': 'application/json' };
+    // Releases without tenants also lack this route.
+    if (url.startsWith('/api/v1/query-warnings'))
+      response.writeHead(404, headers).end('{"error":{"code":"no-such-path","message":"no such path"}}');
+    else response.writeHead(200, headers).end(url === '/v1/traces' ? '' : emptySearchResult);
   };
   const cells = join(directory, 'cells.json');
   writeFileSync(cells, JSON.stringify({ cells: [{ name: 'a', state: 'write', urls: [member.url] }] }));

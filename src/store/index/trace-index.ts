@@ -100,7 +100,7 @@ export interface AppliedPosition {
 
 const emptyPosition: AppliedPosition = { applied: emptyLog.index, hash: emptyLog.hash };
 /** An index of up to this many windows drops each one as soon as it can. */
-const unbatchedWindows = 48;
+export const unbatchedWindows = 48;
 
 export class TraceIndex {
   readonly scanner: IndexScanner;

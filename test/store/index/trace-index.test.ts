@@ -4,6 +4,7 @@
  */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { limits } from '../../../src/common/limits.ts';
 import type { KeyValueStore } from '../../../src/platform/key-value.ts';
 import { asHash, asIndex, type EntryHash } from '../../../src/raft/types.ts';
 import { CorruptionError } from '../../../src/store/storage-errors.ts';
@@ -11,7 +12,7 @@ import { DiskReadSemaphore } from '../../../src/store/log/disk-read-semaphore.ts
 import { type Fingerprint, computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import type { EntryStats } from '../../../src/store/log/entry.ts';
 import { parseWindowNumber } from '../../../src/store/index/index-records.ts';
-import { TraceIndex, type TraceIndexOptions } from '../../../src/store/index/trace-index.ts';
+import { TraceIndex, type TraceIndexOptions, unbatchedWindows } from '../../../src/store/index/trace-index.ts';
 import { isDeep } from '../../support/depth.ts';
 import { makeTraceId } from '../export-fixtures.ts';
 import { SimulatedMachine } from '../simulated-machine.ts';
@@ -558,7 +559,10 @@ describe('trimmed trace index', () => {
         await machine.scheduler.run({ untilMs: machine.scheduler.nowMs + 1_001 });
         // Memory, the flush record and the disk now agree, and only the newest expired windows remain.
         const { windows } = index;
-        expect(windows.filter(({ last }) => last <= base).length).toBeLessThanOrEqual(retainedWindows);
+        const droppableCount = windows.filter(({ last }) => last <= base).length - retainedWindows;
+        // A large index waits for a whole batch.
+        const batchSize = (windows.length - droppableCount - unbatchedWindows) * limits.indexDropFraction;
+        expect(droppableCount).toBeLessThan(Math.max(1, batchSize));
         expect(listWindowsOnDisk(machine).length).toBe(windows.length);
         await expectLookupsAboveBase(machine, index, blocks, base);
       }),
