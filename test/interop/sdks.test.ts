@@ -3,15 +3,18 @@
  * records without reporting errors.
  */
 import { execFile } from 'node:child_process';
+import { hash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import type { JsonMap } from '../support/corpus.ts';
 import { exporterApps, prepareJava } from './exporter-apps.ts';
+import { install } from './install.ts';
 import { logApps, prepareJavaAgent } from './log-apps.ts';
 
 const run = promisify(execFile);
+const page = readFileSync(new URL('../../docs/integrations.md', import.meta.url), 'utf8');
 const oneSpan = { START: '0', SPANS: '1' };
 
 let node: TestNode;
@@ -22,7 +25,6 @@ afterAll(async () => node.stop());
 
 /** Returns the documented environment variables, rewritten for the test node. */
 function readDocumentedSettings(): Record<string, string> {
-  const page = readFileSync(new URL('../../docs/integrations.md', import.meta.url), 'utf8');
   const [, block = ''] = /## OpenTelemetry's SDKs.*?```sh\n(.*?)```/s.exec(page) ?? [];
   const settings = [...block.matchAll(/(OTEL_\w+)=(\S+)/g)].map(([, name = '', value = '']): [string, string] => [
     name,
@@ -52,6 +54,34 @@ test.for(exporterApps)('$language', async ({ language, prepare }, { skip }) => {
   expect(await run(program, args, { env: { ...env, ...zipkin } })).toEqual({ stdout: '', stderr: '' });
   expect(await fetchSpanNames('zipkin-python')).toEqual(['s0']);
 });
+
+/** Returns the files that the page's section on `language` tells the reader to save, and its shell commands. */
+function readDocumentedExample(language: string): { files: Record<string, string>; commands: string[] } {
+  const section = page.split(/^#{2,3} /m).find((text) => text.startsWith(`${language}\n`)) ?? '';
+  const files = Array.from(
+    section.matchAll(/^Save .*? as `(.+?)`.*?^```\w+\n(.*?)^```$/gms),
+    ([, name = '', text = '']): [string, string] => [name, text],
+  );
+  const [, script = ''] = /^```sh\n(.*?)\n```$/ms.exec(section) ?? [];
+  expect(files).not.toEqual([]);
+  return { files: Object.fromEntries(files), commands: script.split('\n') };
+}
+
+test.for(['Python', 'JavaScript', 'Go', 'Java'])(
+  'the documented example for %s stores its span',
+  async (language, { skip }) => {
+    const { files, commands } = readDocumentedExample(language);
+    const installScript = commands.slice(0, -1).join('\n');
+    const runCommand = commands.at(-1) ?? '';
+    const service = `example-${language}`;
+    // The hash invalidates the cached installation when the example changes.
+    const name = `${service}-${hash('sha256', JSON.stringify([files, installScript])).slice(0, 8)}`;
+    const cwd = await install({ name, command: 'sh', args: ['-ec', installScript], files, timeoutMs: 900_000 }, skip);
+    const env = { ...process.env, ...readDocumentedSettings(), OTEL_SERVICE_NAME: service };
+    expect(await run('sh', ['-c', runCommand], { cwd, env })).toEqual({ stdout: '', stderr: '' });
+    expect(await fetchSpanNames(service)).toEqual(['checkout']);
+  },
+);
 
 /** Cloud resource detectors would contact metadata servers. */
 const withoutCloudDetectors = {
