@@ -60,12 +60,12 @@ test.runIf(process.platform === 'linux')(
     expect(await runCli(['backup', 'verify', backup])).toMatchObject({ code: 0 });
     expect(await run(status)).toContain(`in ${backup}`);
 
-    // The steps that `restore` prints, and that docs/deploy.md gives.
+    // The steps that `restore` prints, and that docs/backup.md gives.
     for (const child of [backupProcess, ...nodes]) child.process.kill('SIGKILL');
     await Promise.all(nodes.map(({ exited }) => exited));
     for (const id of ['n1', 'n2', 'n3']) rmSync(join(output, id, 'data'), { recursive: true });
     const restored = await runCli(['restore', '--from', backup, '--data', join(output, 'n1/data')]);
-    const guide = readFileSync(join(import.meta.dirname, '../../docs/deploy.md'), 'utf8');
+    const guide = readFileSync(join(import.meta.dirname, '../../docs/backup.md'), 'utf8');
     for (const step of ['and wait until it is ready', 'other nodes with empty data directories', 'cluster add ID'])
       for (const text of [restored.stdout, guide]) expect(text).toContain(step);
     const tryCommand = (command: string): Promise<string> =>
