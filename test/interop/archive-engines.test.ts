@@ -160,7 +160,7 @@ test.for([
     const packages = await (engine === 'Spark'
       ? installPackages('pyspark-4.0.1', ['pyspark==4.0.1'], skip)
       : installEmbedded(skip));
-    const [[view], examples] = [readCode('archive-sql.md', engine), readCode('archive-sql.md', 'Examples')];
+    const [[view], examples] = [readCode('retention.md', engine), readCode('retention.md', 'Example queries')];
     const input = { view, examples, listPath, lists: scenarios.map(({ paths }) => paths) };
     expect(await runPython(packages, setup, runExamples, input)).toEqual(scenarios.map(({ results }) => results));
   },
@@ -185,7 +185,7 @@ for sql in input: query(sql)
 result = query("SELECT count(), uniqExact(TraceId), (SELECT groupArray(EventName) FROM otel_logs) FROM otel_traces")`;
 
 test("ClickHouse loads the files into the exporter's tables, without copies", async ({ skip }) => {
-  const statements = readCode('archive-sql.md', 'Load the files into ClickHouse').flatMap((code) =>
+  const statements = readCode('archive-reference.md', 'Load the files into ClickHouse').flatMap((code) =>
     code.trim().split('\n'),
   );
   expect(await runPython(await installEmbedded(skip), clickhouse, loadTables, statements)).toEqual([[4, 4, ['paid']]]);
@@ -194,8 +194,8 @@ test("ClickHouse loads the files into the exporter's tables, without copies", as
 test('DuckDB removes a trace from a file', async ({ skip }) => {
   copyFileSync(scenarios[0].paths[0] ?? '', join(directory, 'FILE.parquet'));
   writeFileSync(listPath, 'FILE.new\n');
-  const [copy = ''] = readCode('archive.md', 'Delete a trace');
-  const statements = [copy.replace(/[\da-f]{32}/, deriveTraceId('pay-2')), ...readCode('archive-sql.md', 'DuckDB')];
+  const [copy = ''] = readCode('archive-reference.md', 'Delete a trace');
+  const statements = [copy.replace(/[\da-f]{32}/, deriveTraceId('pay-2')), ...readCode('retention.md', 'DuckDB')];
   const body =
     'for sql in input: query(sql)\nresult = query("SELECT SpanAttributes[\'amount\'] FROM spans ORDER BY ALL")';
   expect(await runPython(await installEmbedded(skip), duckdb, body, statements)).toEqual([['1.25'], ['3.25']]);

@@ -18,7 +18,7 @@ const declaredInputs: Readonly<Record<string, readonly string[]>> = {
   'test/cli/import/': ['test/corpus/'],
   'test/cluster/': ['cluster/'],
   'test/fuzz/': ['test/fuzz/corpus/'],
-  'test/interop/archive-engines': ['docs/archive.md', 'docs/archive-sql.md'],
+  'test/interop/archive-engines': ['docs/retention.md', 'docs/archive-reference.md'],
   'test/interop/backup': ['src/backup/', 'src/cli/backup/', 'src/object-store/'],
   'test/interop/chart': ['cluster/chart/', 'cluster/k8s/'],
   'test/interop/collector': exporterInputs,
