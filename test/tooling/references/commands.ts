@@ -42,6 +42,8 @@ This page lists the commands of \`quorate\`, as \`quorate COMMAND --help\` descr
 
 A command exits with code 1 if it fails, and for some [gaps](gaps.md) in its result. A node or gateway with an invalid setting exits with code 78, so that its supervisor can skip restarting it.
 
+To save the results of a query to a file, use [\`quorate trace export\`](#quorate-trace-export). [\`quorate export\`](#quorate-export) is unrelated: it recovers spans from the disk of a stopped node. Where the help mentions exports that a node accepts or rejects, it means OTLP requests.
+
 ${renderTable(['Command', 'Purpose'], index)}
 
 ${joinParagraphs(all.map(renderCommand))}

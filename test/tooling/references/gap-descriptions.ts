@@ -77,8 +77,7 @@ export const readGapDescriptions: ReadGapDescriptions = {
     action: 'retry',
     title: 'Unreachable cell',
     example: { kind: 'cell-unreachable', cell: 'CELL' },
-    meaning:
-      'A gateway served a stale read without the data of this [cell](cells.md). If the name of the cell is also a keyword of `Quorate-Partial`, it appears twice, as in `archive, cell:archive`.',
+    meaning: 'A gateway served a stale read without the data of this [cell](cells.md).',
     remedy: 'Retry when the cell is reachable.',
   },
   'cell-gone': {
@@ -247,7 +246,7 @@ export const deletionGapDescriptions: Readonly<Record<DeletionGapReason, GapDesc
   'old-version': {
     action: 'repair',
     meaning:
-      'The server or a cell is older than 0.7.0, and does not report gaps. As an exception, a deletion by ID exits with code 0 if you send it directly to the older node and the cluster has no archive.',
+      'The server or a cell runs a release that does not report gaps, so the deletion cannot be confirmed as complete. As an exception, a deletion by ID exits with code 0 if you send it directly to such a node and the cluster has no archive.',
     remedy: '[Upgrade](upgrade.md), then repeat the deletion.',
   },
   'other-tenants': {

@@ -53,11 +53,13 @@ export function renderGapsPage(): string {
 
 # Incomplete results
 
-A *gap* is a reason why a [read](#read-gaps) may lack data, or why a [deletion](#deletion-gaps) may have missed a trace. This page explains how to detect one, and what to do about each kind. A result that lacks no data can still be [approximate](#accuracy-of-counts).
+A *gap* is a reason why a [read](#read-gaps) may lack data, or why a [deletion](#deletion-gaps) may have missed a trace. For example, part of the time range has expired, or the query timed out. Quorate then returns the partial result, and reports the gap. This page explains how to detect one, and what to do about each kind. A result that lacks no data can still be [approximate](#accuracy-of-counts).
 
 ## Check a read
 
-A response with status 200 can be incomplete, and a trace that is not found can be in a gap. One check covers every read of spans, in every HTTP API: the result may lack data if the response has the header \`Quorate-Gaps\`.
+A command prints a warning for each gap. It exits with code 1 if a retry or a repair could return more data, as after a timeout, and with code 0 if the spans have expired. [Exports to a file](#incomplete-exports) are stricter. The web UI [marks what is missing](#partial-results-in-the-web-ui).
+
+Over HTTP, a response with status 200 can be incomplete, and a trace that is not found can be in a gap. One check covers every read of spans, in every HTTP API: the result may lack data if the response has the header \`Quorate-Gaps\`.
 
 \`\`\`sh
 curl -fsS -D headers.txt -o result.json 'http://localhost:4318/api/v1/aggregate?measure=count&from=now-7d&timeout=4m'
@@ -65,21 +67,63 @@ if grep -i '^quorate-gaps:' headers.txt; then echo 'the result is incomplete'; f
 \`\`\`
 
 \`\`\`text
-quorate-gaps: expired, cell-gone; cell=eu
+quorate-gaps: expired, not-searched; reason=time
 the result is incomplete
 \`\`\`
 
-Items are separated by commas. Each is a kind, followed by its parameters, whose values are percent-encoded.
+Items are separated by commas. Each is a kind, followed by its parameters, whose values are percent-encoded. Look up each item under [Read gaps](#read-gaps).
 
 A stream can encounter a gap after it has sent its headers. For NDJSON, check the field \`gaps\` of the last line instead, and for \`/api/v1/turns\`, that of the body. It lists all items, and is absent if there are none:
 
 \`\`\`json
-{"searchedTo":null,"next":null,"truncated":false,"gaps":["cell-gone; cell=eu"]}
+{"searchedTo":null,"next":null,"truncated":false,"gaps":["archive-unreachable"]}
 \`\`\`
 
 A paginated result is incomplete if any of its pages reports a gap other than \`more-pages\`.
 
-Commands print a warning for a gap. Most gaps also make them exit with code 1, but [some do not](#how-each-protocol-reports-a-gap), such as \`expired\`.
+## Partial results in the web UI
+
+| View | Sign of a partial result |
+| --- | --- |
+| *Traces* | The heatmap hatches the time that was not fully searched. |
+| Attribute comparison (\`w\`) | A sample without findings is called inconclusive, and its size is given. |
+| *Explore*, a service's page, *AI agents* | The charts hatch the time that was not counted. *Explore* then calculates no changes from an earlier period. |
+| *Map*, callers and dependencies | The number of sampled spans is given, because calls and failures may be missing. |
+| *Services*, *Exceptions* | Totals are lower bounds, and an empty page shows *The count is incomplete*. |
+
+## Incomplete aggregations
+
+An [aggregation](explore.md) never samples. If it has a gap, it returns what it has counted, with a warning that names what is missing. One that times out covers the newest part of its range, so [give it more time](long-queries.md) or narrow the range. To include expired spans, add [\`--archive\`](archive.md#report-on-archived-traces).
+
+In the HTTP response, \`isComplete\` is then false, \`warnings\` gives the reasons, and \`notSearched\` lists the affected time ranges. In those ranges, an empty step is null instead of zero.
+
+### Incomplete joins
+
+An aggregation with [conditions on whole traces](joins.md), such as \`{service:billing} !{service:ledger}\`, counts only the traces that are proven to match:
+
+| Situation | Result |
+| --- | --- |
+| The query times out. | It names the time that is incomplete. A query with \`timeout\` reserves no time for a partial result, which can therefore be empty. |
+| Some spans of a trace have expired, and could decide whether it matches. | The trace is omitted, and the result has the gap \`expired\`. |
+| The first group matches more than about 1.5 million traces, or 500,000 through a gateway with cells. | A query with \`timeout\` repeats its scans for up to 32 hash partitions of the trace IDs, and is rejected if it needs more. Any other query covers only the newest traces, and names the time that is incomplete. |
+
+An HTTP request without \`timeout\` can miss one \`expired\` gap, in traces that last for more than an hour. Suppose that you count \`{service:billing} {service:fraud error}\` from 10:00, and that spans before 09:00 have expired. One trace had its fraud error at 08:55, and its billing span at 10:30. If fraud errors are rare, the join starts from those that are still stored. It never examines that trace, and so does not report that it was omitted. Add \`timeout\` to get the gap.
+
+## Incomplete exports
+
+A [file of spans or groups](export.md), as written by \`quorate trace export\` or \`quorate trace aggregate --all\`, is incomplete if the export is interrupted or has a gap. Expired spans count as follows:
+
+- If the archive has spans in the range that the log lacks, the export is incomplete unless you add [\`--archive\`](archive.md#report-on-archived-traces).
+- If spans are in neither the log nor the archive, an export with a start time is incomplete. One without a start time has only a warning.
+
+| Client | An incomplete export |
+| --- | --- |
+| CLI | Exits with code 1. With \`--output\`, the data stays in \`FILE.incomplete\`, and \`FILE\` is not touched. |
+| Web UI | After an interruption, saves nothing. After a gap, the file name ends in \`incomplete\`, and the last line gives the reason. |
+| HTTP | Aborts the connection, so that \`curl\` fails. |
+| HTTP/1.0 | Responds with an error instead of the file. |
+
+The data then ends with a line that starts with \`"INCOMPLETE EXPORT:\`, and that is valid neither as CSV nor as JSON. In xlsx, that is the last row. A process that is killed cannot write that line, so prefer \`--output\` to a redirection.
 
 ## Read gaps
 
@@ -87,28 +131,33 @@ ${joinParagraphs(readSections)}
 
 ## How each protocol reports a gap
 
-- All HTTP APIs set the headers below, and Jaeger's gRPC searches and lists send them as metadata.
-- Releases up to 1.0.0 send neither \`Quorate-Gaps\` nor \`gaps\`. Their headers and fields are still sent, but do not distinguish all kinds. In a [search](http.md#search-for-traces) under \`/api/v1\`, \`Quorate-Partial\` omits expiry, timeouts and further pages.
-- Statistics also describe their [accuracy](#accuracy-of-counts) in fields of their own.
-- Jaeger and Zipkin responses have no closing field. A gap that they encounter after the headers appears only as the warning or error described below.
-- Event streams never end, so their headers describe the time of the request.
-- Requests for the state of a single cluster, such as its status or alerts, report [other cells](cells.md) in \`Quorate-Skipped-Cells\` instead.
-- Clients rarely show headers, so Jaeger v1 adds a warning to the trace, Tempo v2 sets the status \`PARTIAL\`, and [MCP tools](tools.md) add a note.
-- Zipkin, Jaeger v3 and Jaeger gRPC cannot mark a trace as partial. A lookup either adds a warning to a span, or fails.
-- Commands such as \`quorate trace get\` print a warning, and exit with the code below.
+All HTTP APIs set \`Quorate-Gaps\` and the other headers in the table below, and Jaeger's gRPC searches and lists send them as metadata. Because clients rarely show headers, some APIs also report a gap in the response itself:
+
+| API | Report |
+| --- | --- |
+| Jaeger v1 | A warning on the trace |
+| Tempo v2 | The status \`PARTIAL\` |
+| [MCP tools](tools.md) | A note |
+| Zipkin, Jaeger v3 and Jaeger gRPC | These cannot mark a trace as partial. A lookup either adds a warning to a span, or fails. |
+
+Jaeger and Zipkin responses have no closing field, so a gap that they encounter after the headers appears only as that warning or error. Event streams never end, so their headers describe the time of the request. Requests for the state of a single cluster, such as its status or alerts, report [other cells](cells.md) in \`Quorate-Skipped-Cells\` instead.
+
+In new clients, use \`Quorate-Gaps\` or \`gaps\`. The other headers and fields do not distinguish all kinds, and in a [search](http.md#search-for-traces) under \`/api/v1\`, \`Quorate-Partial\` omits expiry, timeouts and further pages.
 
 ${renderTable(['Gap', 'Other headers', 'Search fields', 'Lookup in Zipkin, Jaeger v3 or gRPC', 'Exit code'], readGaps.map(toProtocolRow))}
 
+\`Quorate-Partial\` mixes keywords with the names of unreachable cells. For example, \`expired, eu\` means that spans have expired, and that the cell \`eu\` did not respond. A cell that is named like a keyword is listed a second time, with a prefix: \`archive, cell:archive\` means that the cell \`archive\` did not respond, whereas \`archive\` alone refers to the archive.
+
 ## Accuracy of counts
 
-A count that may include [resent spans](otlp.md#duplicate-exports) lacks no data, so it has no gap. The following fields and headers mark such a count, or add detail to a gap.
+A count that may include [resent spans](otlp.md#duplicate-exports) lacks no data, so it has no gap, and a command exits with code 0. The following fields and headers mark such a count, or add detail to a gap.
 
 | Field or header | In | Meaning |
 | --- | --- | --- |
-| \`counted\` | [Statistics](http.md#statistics) | \`"all"\` if the counts are exact. \`{"atLeast", "atMost"}\` if only bounds are known, for example because of resent spans. \`{"share"}\` if a cell of version 1.0.0 or older has estimated the counts from that fraction of the spans. |
+| \`counted\` | [Statistics](http.md#statistics) | \`"all"\` if the counts are exact. \`{"atLeast", "atMost"}\` if only bounds are known, for example because of resent spans. \`{"share"}\` if a cell that has not been [upgraded](upgrade.md) has estimated the counts from that fraction of the spans. |
 | \`more\` | Statistics | A list has more items than the response contains. |
 | \`summarisedFrom\` (in ms), \`searchedTo\` (in ns) | Statistics | The time from which the results are complete, or \`null\` if they are complete for the whole time range. |
-| \`isComplete\` | [Aggregations](explore.md#http-api) | If it is false, \`warnings\` gives the reasons, and \`notSearched\` the affected time ranges, in which an empty step is null instead of zero. |
+| \`isComplete\` | [Aggregations](explore.md#http-api) | If it is false, the result [lacks data](#incomplete-aggregations). |
 | \`isApproximate\` | Each measure of an aggregation | The value is [estimated](explore.md#measures) or [uncertain](explore.md#uncertain-values), or may include resent spans. |
 | \`Quorate-Repeated\` | The metrics of the [Tempo](grafana.md) and [Jaeger](integrations.md#jaeger) APIs | The number of spans that may have been counted twice. |
 | \`Quorate-More: series\` | TraceQL metrics | Series were omitted because of a [limit](grafana.md#partial-and-estimated-results). The response also has the gap \`not-searched; reason=limit\`. |

@@ -25,7 +25,7 @@ const takeOverSettings = defineSettings({
     'Takes over the archive even if quorate-archive.json and some or all archive files are missing, for example because the location is new and empty. The missing files are dropped from the archive. This flag also overrides the legal holds of the previous cluster: traces that this cluster has deleted are purged even if they were held, and a corrupt list of holds or a missing file that may contain held traces is ignored.',
   ),
   'in-place': createBooleanSetting(
-    "Adopts the previous cluster's files in place instead of copying them under new names. Applies only if that cluster ran Quorate 0.6.0 or older. Use this flag only if that cluster will never run again, because it could still delete the files.",
+    "Adopts the previous cluster's files in place instead of copying them under new names. Files are copied only if that cluster ran an early release that recorded no state in the archive. Use this flag only if that cluster will never run again, because it could still delete the files. See upgrade.md.",
   ),
   ...archiveChangeSettings,
 });
