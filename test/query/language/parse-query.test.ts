@@ -296,7 +296,8 @@ describe('docs/search.md', () => {
   /** Returns the cells of each table row that starts with a code span. */
   const parseTableRows = (text: string): string[][] =>
     text.split('\n').flatMap((line) => (line.startsWith('| `') ? [line.split(' | ')] : []));
-  const [examples = '', mistakes = ''] = page.split('## Common mistakes');
+  const mistakes = page.split('\n## ').find((section) => section.startsWith('Common mistakes')) ?? '';
+  const examples = page.replace(mistakes, '');
 
   test.each(parseTableRows(examples).flatMap(([first]) => extractCode(first)))('round-trips the example %s', (text) => {
     expect(parseQuery(formatQuery(parseQuery(text)))).toEqual(parseQuery(text));
