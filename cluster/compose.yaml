@@ -1,4 +1,4 @@
-# Three nodes and Prometheus on one machine: docs/containers.md. The ports are those of `cluster/bootstrap`.
+# Three nodes and Prometheus on one machine: docs/deploy.md. The ports are those of `cluster/bootstrap`.
 x-node: &node
   image: ${QUORATE_IMAGE:-quorate}
   read_only: true

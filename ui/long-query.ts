@@ -1,4 +1,4 @@
-/** Runs a query until it is done or aborted (docs/long-queries.md). */
+/** Runs a query until it is done or aborted (docs/explore.md). */
 import { parseGapHeaders } from '../src/common/gap-encoding.ts';
 import { type Gap, isPermanentGap, mergeGaps } from '../src/common/gaps.ts';
 import type { ProgressReport } from '../src/common/query-progress.ts';

@@ -7,7 +7,6 @@ import { escapeHtml, type Section } from './render-markdown.ts';
 
 export interface SidebarGroup {
   readonly title: string;
-  readonly isCollapsed: boolean;
   readonly links: readonly { readonly title: string; readonly url: string }[];
 }
 
@@ -18,16 +17,27 @@ export interface Page {
   readonly sections: readonly Section[];
 }
 
-/** ui/manual/main.ts fills in the results. */
+/** The target of the search form. With JavaScript, every page shows the results in place of its own text. */
 export const searchPage: Page = {
   url: 'search-results.html',
   title: 'Search the manual',
   html: `<h1>Search the manual</h1>
-<p id="search-status" class="quiet" role="status"><noscript>Searching requires JavaScript.</noscript></p>
-<ol id="search-results"></ol>
-<script defer src="assets/sections.js"></script>`,
+<p class="quiet">Enter a topic, a flag, a metric or an error message. <noscript>Searching requires JavaScript.</noscript></p>`,
   sections: [],
 };
+
+/** Stands in for a page that has moved. A server never sees the anchor, so the script chooses the target. */
+export const renderRedirect = (url: string): string => `<!doctype html>
+<html lang="en">
+<head>
+<meta charset="utf-8">
+<title>Moved · Quorate manual</title>
+<script src="assets/manual.js"></script>
+<noscript><meta http-equiv="refresh" content="0; url=${url}"></noscript>
+</head>
+<body><a href="${url}">This page has moved.</a></body>
+</html>
+`;
 
 /** The script is not a module, because browsers do not load modules from `file:` URLs. */
 export const renderPage = (page: Page, sidebar: readonly SidebarGroup[]): string => `<!doctype html>
@@ -57,20 +67,26 @@ export const renderPage = (page: Page, sidebar: readonly SidebarGroup[]): string
 ${sidebar.map((group) => renderGroup(group, page.url)).join('\n')}
 </nav>
 <main id="main-content" tabindex="-1">
+<div id="search-panel" hidden>
+<h1>Search the manual</h1>
+<p id="search-status" class="quiet" role="status"></p>
+<ol id="search-results"></ol>
+</div>
+<article>
 ${page.html}
+</article>
 </main>
 ${renderOutline(page.sections)}
 </body>
 </html>
 `;
 
-function renderGroup({ title, isCollapsed, links }: SidebarGroup, currentUrl: string): string {
-  const isOpen = !isCollapsed || links.some(({ url }) => url === currentUrl);
+function renderGroup({ title, links }: SidebarGroup, currentUrl: string): string {
   const items = links.map(
     (link) =>
       `<li><a href="${link.url}"${link.url === currentUrl ? ' aria-current="page"' : ''}>${escapeHtml(link.title)}</a></li>`,
   );
-  return `<details${isOpen ? ' open' : ''}><summary>${escapeHtml(title)}</summary><ul>${items.join('')}</ul></details>`;
+  return `<details open><summary>${escapeHtml(title)}</summary><ul>${items.join('')}</ul></details>`;
 }
 
 function renderOutline(sections: readonly Section[]): string {

@@ -5,13 +5,13 @@
 import { globSync, readFileSync, statSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { getPageName, manualIndexPath, parseManualIndex, renamedPages } from '../../src/common/manual-pages.ts';
+import { formatManualUrl, manualRedirects } from '../../src/common/manual-redirects.ts';
 import type { SearchSection } from '../../ui/manual/search-index.ts';
-import { type Page, renderPage, searchPage } from './page-layout.ts';
+import { type Page, renderPage, renderRedirect, searchPage } from './page-layout.ts';
 import { renderMarkdown } from './render-markdown.ts';
 
-const collapsedGroup = 'Internals';
-/** These pages mention most features, but explain none. */
-const historyPages = ['changelog.html', 'prereleases.html'];
+/** This page mentions most features, but explains none. */
+const releaseNotesUrl = 'changelog.html';
 
 export interface Site {
   /** The content of each file, by its path in the site. The script and the styles are built separately. */
@@ -45,12 +45,14 @@ export function renderSite(root: string): Site {
   });
   const sidebar = parseManualIndex(readText(manualIndexPath)).map(({ title, entries }) => ({
     title,
-    isCollapsed: title === collapsedGroup,
     links: entries.map((entry) => ({ title: entry.title, url: publish(entry.path) })),
   }));
   for (const page of [...pages, searchPage]) files.set(page.url, renderPage(page, sidebar));
+  for (const [from, to] of manualRedirects) {
+    if (!from.includes('#')) files.set(formatManualUrl(from), renderRedirect(formatManualUrl(to)));
+  }
 
-  const sections = sidebar.flatMap(({ isCollapsed, links }) =>
+  const sections = sidebar.flatMap(({ links }) =>
     links.flatMap(({ title, url }) =>
       (pages.find((page) => page.url === url)?.sections ?? []).map(
         ({ heading, anchor, text }, index): SearchSection => ({
@@ -58,7 +60,7 @@ export function renderSite(root: string): Site {
           page: title,
           heading,
           text,
-          isBackground: isCollapsed || historyPages.includes(url),
+          isReleaseNote: url === releaseNotesUrl,
         }),
       ),
     ),

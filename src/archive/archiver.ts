@@ -1,5 +1,5 @@
 /**
- * Copies the log into the archive. Runs on the leader, on nodes with --archive (docs/archive.md). Each range of the log
+ * Copies the log into the archive. Runs on the leader, on nodes with --archive (docs/retention.md). Each range of the log
  * is archived exactly once, across any changes of leader (rules in docs/protocol.md):
  *
  * - J1: file boundaries depend only on the log (range-splitter.ts).

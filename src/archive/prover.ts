@@ -1,6 +1,6 @@
 /**
  * Creates inclusion proofs for archived traces, and the checkpoints against which an auditor verifies them
- * (docs/proofs.md).
+ * (docs/holds.md).
  */
 import { QuorateError } from '../common/errors.ts';
 import type { RaftNode } from '../replication/raft-node.ts';

@@ -1,5 +1,5 @@
 /**
- * Translates span conditions to SQL over the archive's columns (docs/archive.md). The SQL is only a prefilter: every
+ * Translates span conditions to SQL over the archive's columns (docs/retention.md). The SQL is only a prefilter: every
  * span that meets the condition passes, and others may too (rule S1 in docs/protocol.md). The regular search code
  * then evaluates the complete traces.
  *

@@ -1,5 +1,5 @@
 /**
- * The NDJSON form of an export (docs/export.md), for the CLI and the web UI. It carries the file in pieces, between
+ * The NDJSON form of an export (docs/explore.md), for the CLI and the web UI. It carries the file in pieces, between
  * lines of progress. Only its last line shows that the file is complete.
  */
 import type { GapFields } from './gap-encoding.ts';

@@ -12,6 +12,9 @@ export const renamedPages: Readonly<Record<string, string>> = {
   'SECURITY.md': 'threat-model',
 };
 
+/** These pages are for contributors. The manual links to them, but its index and its search omit them. */
+export const internalPagePaths: readonly string[] = ['docs/architecture.md', 'docs/protocol.md'];
+
 /** Returns null if the file is not a page of the manual. */
 export const getPageName = (path: string): string | null =>
   renamedPages[path] ?? /^docs\/([\w-]+)\.md$/.exec(path)?.[1] ?? null;

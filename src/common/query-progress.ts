@@ -1,4 +1,4 @@
-/** The intermediate lines in the NDJSON stream of a long query (docs/long-queries.md). */
+/** The intermediate lines in the NDJSON stream of a long query (docs/explore.md). */
 
 export interface ProgressReport {
   /** The estimated share of the work that is done, from 0 to 1. It falls if the query needs another pass. */

@@ -1,5 +1,5 @@
 /**
- * Reads the NDJSON stream of a long query (docs/long-queries.md), for the CLI and the web UI. Only the final line is a
+ * Reads the NDJSON stream of a long query (docs/explore.md), for the CLI and the web UI. Only the final line is a
  * result. Version 1.0.0 ignores `timeout`, so its responses are accepted as well.
  */
 import { formatLongDuration } from './format.ts';

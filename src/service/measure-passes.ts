@@ -1,5 +1,5 @@
 /**
- * Divides an aggregation into passes whose tables fit in memory (docs/high-cardinality.md). Most need only one.
+ * Divides an aggregation into passes whose tables fit in memory (docs/explore.md). Most need only one.
  *
  * 1. With too many groups, a ranking finds the top ones, and a final pass computes all values for those.
  * 2. A long query can repeat a pass for each hash partition of the groups or of the distinct values. Partitions are

@@ -1,5 +1,6 @@
 /** The manual in a browser: served by a node, and opened from disk. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { formatManualUrl, manualRedirects } from '../../src/common/manual-redirects.ts';
 import { builtManualUrl } from '../../src/common/program-files.ts';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
@@ -20,8 +21,8 @@ test.each(['a node', 'disk'])('finds and opens a page with the keyboard, from %s
   expect(await page.locator('#web-ui-link').isVisible()).toBe(source !== 'disk');
   await page.keyboard.press('/');
   await page.keyboard.type('legal');
-  await page.keyboard.press('Enter');
   await page.locator('#search-results li').first().waitFor();
+  expect(await page.locator('article').isVisible()).toBe(false);
   await page.keyboard.type(' hold');
   expect(page.url()).toContain('?q=legal+hold');
   await page.keyboard.press('ArrowDown');
@@ -31,6 +32,30 @@ test.each(['a node', 'disk'])('finds and opens a page with the keyboard, from %s
   expect(requests.filter((url) => !url.startsWith(base))).toEqual([]);
 });
 
+test('restores the page on Escape, and the results on Back', async () => {
+  const base = `${node.url}/ui/docs/`;
+  const page = await browser.open(`${base}deploy.html`);
+  await page.keyboard.press('/');
+  await page.keyboard.type('ports firewall');
+  await page.locator('#search-results a[href="deploy.html#ports-and-firewall"]').click();
+  await page.locator('#ports-and-firewall').waitFor();
+  await page.goBack();
+  await page.locator('#search-results li').first().waitFor();
+  await page.keyboard.press('Escape');
+  await page.locator('article').waitFor();
+  expect(page.url()).toBe(`${base}deploy.html`);
+});
+
+test.each(['a node', 'disk'])('follows the redirects of moved pages and sections, from %s', async (source) => {
+  const base = source === 'disk' ? builtManualUrl.href : `${node.url}/ui/docs/`;
+  const page = await browser.open('about:blank');
+  for (const from of ['proofs', 'health#full-disks', 'deploy#restore-the-backup']) {
+    await page.goto(`${base}${formatManualUrl(from)}`, { waitUntil: 'commit' });
+    await page.waitForURL(`${base}${formatManualUrl(manualRedirects.get(from) ?? '')}`);
+    expect(await page.locator('article').isVisible()).toBe(true);
+  }
+});
+
 test.each([
   ['light', 1_440],
   ['dark', 360],
@@ -38,18 +63,18 @@ test.each([
   const page = await browser.open('about:blank', theme, { width, height: 800 });
   for (const path of ['', 'web-ui.html', 'configuration.html', 'architecture.html', 'search-results.html?q=backup']) {
     await page.goto(`${node.url}/ui/docs/${path}`);
+    if (path.includes('?q=')) await page.locator('#search-results li').first().waitFor();
     expect(await findAccessibilityViolations(page), path).toEqual([]);
     expect(await page.evaluate('document.documentElement.scrollWidth'), path).toBeLessThanOrEqual(width);
     expect(await page.evaluate('[...document.images].every((image) => image.naturalWidth > 0)'), path).toBe(true);
   }
 });
 
-test('shows the sidebar on demand on a phone, with the internals collapsed', async () => {
+test('shows the sidebar on demand on a phone', async () => {
   const page = await browser.open(`${node.url}/ui/docs/`, 'light', { width: 360, height: 700 });
   const findLink = (name: string) => page.locator(`#sidebar a[href="${name}.html"]`);
   expect(await findLink('holds').isVisible()).toBe(false);
   await page.getByRole('button', { name: 'Contents' }).click();
-  expect(await findLink('protocol').isVisible()).toBe(false);
   await findLink('holds').click();
   await page.waitForURL(/holds\.html$/);
 });

@@ -1,6 +1,6 @@
 /**
  * The container image, and scenarios that need containers: real partitions, address changes, a memory limit, and image
- * upgrades (docs/containers.md).
+ * upgrades (docs/deploy.md).
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { appendFileSync, chmodSync, existsSync, rmSync } from 'node:fs';

@@ -1,7 +1,7 @@
 /**
  * `make exporter-retries`: reports how many spans the official exporters lose when a node is busy, when it restarts,
  * and during two minutes without a quorum. All exporters run concurrently against a single node. The output is the data
- * for the table in docs/otlp.md. It depends on third-party retry timing and on the machine's load, so it is not a test.
+ * for the table in docs/integrations.md. It depends on third-party retry timing and on the machine's load, so it is not a test.
  */
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';

@@ -1,4 +1,4 @@
-/** Reads an archive directory as an external query engine does, using only the layout in docs/archive.md. */
+/** Reads an archive directory as an external query engine does, using only the layout in docs/retention.md. */
 import { globSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { zstdDecompressSync } from 'node:zlib';

@@ -20,7 +20,7 @@ async function startCluster(options: Partial<StoreClusterOptions>, mode: 'cp' | 
   return cluster;
 }
 
-/** Rebuilds the index on one node at a time, as docs/prereleases.md describes. */
+/** Rebuilds the index on one node at a time, as docs/upgrade.md describes. */
 async function reindexAll(cluster: StoreCluster, maxEntries = Infinity): Promise<void> {
   for (const node of cluster.nodes) {
     await cluster.scheduler.complete(node.stop());

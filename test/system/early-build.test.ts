@@ -1,6 +1,6 @@
 /**
  * The 0.2.0-dev build uses its own format numbers. The current version opens its data directories without loss, but
- * cannot form a cluster with it (docs/prereleases.md).
+ * cannot form a cluster with it (docs/upgrade.md).
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';

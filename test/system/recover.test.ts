@@ -1,6 +1,6 @@
 /**
  * After two of three disks are lost under load, `quorate recover` turns the third into a cluster that serves all its
- * data (docs/recover.md).
+ * data (docs/backup.md).
  */
 import { execFile } from 'node:child_process';
 import { cpSync, rmSync } from 'node:fs';

@@ -1,6 +1,6 @@
 /**
  * A restored or recovered cluster keeps its holds and deletions, and takes over the archive, even from Quorate 0.6.0
- * (docs/recover.md).
+ * (docs/backup.md).
  */
 import { execFileSync } from 'node:child_process';
 import { globSync, readFileSync, renameSync, rmSync } from 'node:fs';

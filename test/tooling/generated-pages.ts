@@ -164,7 +164,7 @@ The limits on this page are fixed. Limits on the size of requests and spans are 
 [\`/metrics\`](metrics.md) counts rejected requests and connections by limit (\`quorate_limits_met_total\`), and rejected spans by reason
 (\`quorate_otlp_spans_rejected_total\`).
 
-In the limits whose names start with \`export\`, \`spreadsheet\` or \`archiveScan\`, an *export* is a [file of query results](export.md), as written by \`quorate trace export\`. In all others, it is an OTLP request.
+In the limits whose names start with \`export\`, \`spreadsheet\` or \`archiveScan\`, an *export* is a [file of query results](explore.md#export-spans), as written by \`quorate trace export\`. In all others, it is an OTLP request.
 
 ${renderTable(['Limit', 'Value', 'Description'], rows)}
 `;

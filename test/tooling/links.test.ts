@@ -4,11 +4,7 @@ import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
 
 const root = join(import.meta.dirname, '../..');
-const pages = ['.', 'docs', 'bench', 'test'].flatMap((folder) =>
-  readdirSync(join(root, folder))
-    .filter((name) => name.endsWith('.md'))
-    .map((name) => join(folder, name)),
-);
+const pages = globSync(['*.md', '{docs,bench,test,src,cluster}/**/*.md', 'ui/*.md'], { cwd: root });
 
 /** Returns the targets of a page's Markdown links, except external ones. */
 const extractLinks = (text: string): string[] =>
@@ -32,13 +28,6 @@ it.each(pages)('%s has no broken links', (page) => {
     return anchor !== undefined && !extractAnchors(readFileSync(target, 'utf8')).includes(anchor);
   });
   expect(broken).toEqual([]);
-});
-
-it('docs/README.md lists every page of the manual once', () => {
-  const index = readFileSync(join(root, 'docs/README.md'), 'utf8');
-  const listed = Array.from(index.matchAll(/^- \[[^\]]+\]\(([\w-]+\.md)\): /gm), ([, name = '']) => join('docs', name));
-  const manual = pages.filter((page) => dirname(page) === 'docs' && page !== 'docs/README.md');
-  expect(listed.toSorted()).toEqual(manual.toSorted());
 });
 
 it('every page that an error message or help text names exists', () => {

@@ -9,8 +9,8 @@ const documents = globSync(['*.md', 'docs/**/*.md'], { cwd: root }).map((path) =
   path,
   text: readFileSync(join(root, path), 'utf8'),
 }));
-// The changelogs name the files and packages of earlier releases.
-const pages = documents.filter(({ path }) => !['CHANGELOG.md', 'docs/prereleases.md'].includes(path));
+// The changelog names the files and packages of earlier releases.
+const pages = documents.filter(({ path }) => path !== 'CHANGELOG.md');
 const changelog = documents.find(({ path }) => path === 'CHANGELOG.md')?.text ?? '';
 
 describe.each(pages)('$path', ({ path, text }) => {

@@ -4,7 +4,8 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { renderMarkdown } from '../../packaging/manual/render-markdown.ts';
 import { listPagePaths, renderSite } from '../../packaging/manual/render-site.ts';
-import { manualIndexPath, parseManualIndex } from '../../src/common/manual-pages.ts';
+import { internalPagePaths, manualIndexPath, parseManualIndex } from '../../src/common/manual-pages.ts';
+import { findRedirect, formatManualUrl, manualRedirects } from '../../src/common/manual-redirects.ts';
 import { createSearch } from '../../ui/manual/search-index.ts';
 
 const root = join(import.meta.dirname, '../..');
@@ -25,9 +26,10 @@ function isInSite(link: string, from = 'index.html'): boolean {
   return anchor === undefined || content.includes(` id="${anchor}"`);
 }
 
-test('docs/README.md lists every page once', () => {
+test('docs/README.md lists every page once, except those for contributors', () => {
   const listed = parseManualIndex(read(manualIndexPath)).flatMap(({ entries }) => entries.map(({ path }) => path));
-  expect([manualIndexPath, ...listed.filter((path) => path.endsWith('.md'))].toSorted()).toEqual(listPagePaths(root));
+  const paths = [manualIndexPath, ...internalPagePaths, ...listed.filter((path) => path.endsWith('.md'))];
+  expect(paths.toSorted()).toEqual(listPagePaths(root));
 });
 
 test('every link, anchor and image resolves within the site', () => {
@@ -39,6 +41,32 @@ test('every link, anchor and image resolves within the site', () => {
   expect(pages.length).toBeGreaterThan(50);
   expect(broken).toEqual([]);
   expect(sections.filter(({ url }) => !isInSite(url))).toEqual([]);
+});
+
+test('every redirect leads to an existing section in one step', () => {
+  const broken = [...manualRedirects].filter(([, to]) => {
+    const [page = '', anchor] = to.split('#');
+    return !isInSite(formatManualUrl(to)) || findRedirect(page, anchor) !== null;
+  });
+  expect(broken).toEqual([]);
+});
+
+test('no redirect hides an existing page or section', () => {
+  const locations = new Set(sections.map(({ url }) => url.replace('.html', '')));
+  expect([...manualRedirects.keys()].filter((from) => locations.has(from))).toEqual([]);
+});
+
+test('every page and section of the 1.1.0 manual exists or has a redirect', () => {
+  const released = read('test/promises/manual-locations.txt')
+    .trim()
+    .split('\n')
+    .flatMap((line) => {
+      const [page = '', ...anchors] = line.split(' ');
+      return [page, ...anchors.map((anchor) => `${page}#${anchor}`)];
+    });
+  expect(released.length).toBeGreaterThan(400);
+  const lost = released.filter((location) => !manualRedirects.has(location) && !isInSite(formatManualUrl(location)));
+  expect(lost).toEqual([]);
 });
 
 test('no heading has the ID of an element of the layout', () => {
@@ -80,14 +108,43 @@ test.each([
   ['legal ho', /^holds\.html$/],
   ['kuberentes', /^kubernetes\.html/],
   ['QuorateDiskLow', /^operations\.html#quoratedisklow$/],
-  ['--scrub-rest-ms', /^(configuration|health)\.html#/],
+  ['--scrub-rest-ms', /^(configuration|troubleshooting)\.html#/],
+  ['disk full', /^troubleshooting\.html#/],
+  ['replace a dead node', /^members\.html/],
+  ['GDPR delete user', /^deletion\.html/],
+  ['how much disk do I need', /^sizing\.html/],
+  ['rotate token', /^(security|deploy)\.html#/],
+  ['renew certificate', /^deploy\.html#/],
+  ['upgrade from 1.0', /^upgrade\.html/],
+  ['restore backup', /^backup\.html/],
+  ['change retention', /^(retention|safety-policy)\.html/],
+  ['grafana datasource', /^grafana\.html/],
+  ['sampling', /^integrations\.html#/],
+  ['ports firewall', /^deploy\.html#ports/],
+  ['slack notification', /^alerts\.html#.*slack/],
+  ['python', /^integrations\.html#python/],
+  ['slowest traces', /^search\.html#.*slowest/],
 ])('a search for "%s" finds %s first', (query, url) => {
   expect(search(query)[0]?.section.url).toMatch(url);
 });
 
+test.each(['backup', 'upgrade', 'how much disk do I need'])('a search for "%s" ranks release notes last', (query) => {
+  const kinds = search(query).map(({ section }) => Number(section.url.startsWith('changelog.html')));
+  expect(kinds[0]).toBe(0);
+  expect(kinds).toEqual(kinds.toSorted((a, b) => a - b));
+});
+
+test('ranks a release note after a guide that matches less well', () => {
+  const hits = createSearch([
+    { url: 'changelog.html', page: 'Changelog', heading: 'Holds', text: 'Holds are new.', isReleaseNote: true },
+    { url: 'a.html#b', page: 'A', heading: 'B', text: 'A long text that mentions a hold once.', isReleaseNote: false },
+  ])('hold');
+  expect(hits.map(({ section }) => section.url)).toEqual(['a.html#b', 'changelog.html']);
+});
+
 test('marks the matching words in the excerpt', () => {
   const text = `${'Other words. '.repeat(50)}Holds outlive a threshold.`;
-  const [hit] = createSearch([{ url: 'a.html', page: 'A', heading: 'A', text, isBackground: false }])('hold');
+  const [hit] = createSearch([{ url: 'a.html', page: 'A', heading: 'A', text, isReleaseNote: false }])('hold');
   expect(hit?.excerpt).toEqual([expect.stringMatching(/^… .{20,100}$/), 'Holds', ' outlive a threshold.']);
 });
 

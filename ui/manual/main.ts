@@ -4,15 +4,29 @@
  */
 import '../base.css';
 import './manual.css';
+import { findRedirect, formatManualUrl } from '../../src/common/manual-redirects.ts';
 import { loadSettings } from '../stored-settings.ts';
-import { startSearchPage } from './search-page.ts';
+import { setUpSearch } from './search-panel.ts';
 
 const { theme = 'system', singleKeys = true } = loadSettings() ?? {};
 document.documentElement.dataset['theme'] = theme;
 
 const findElement = (id: string): HTMLElement => document.getElementById(id) as HTMLElement;
 
-document.addEventListener('DOMContentLoaded', () => {
+if (!followRedirect()) document.addEventListener('DOMContentLoaded', setUpPage);
+window.addEventListener('hashchange', followRedirect);
+
+/** Returns whether the page or section in the URL has moved, in which case the browser is sent there. */
+function followRedirect(): boolean {
+  const [, page = 'index'] = /([\w-]+)\.html$/.exec(location.pathname) ?? [];
+  const target = findRedirect(page, location.hash.slice(1));
+  if (target === null) return false;
+  location.replace(formatManualUrl(target));
+  // A move within the page does not load a new document.
+  return target.split('#')[0] !== page;
+}
+
+function setUpPage(): void {
   const input = findElement('search-input') as HTMLInputElement;
   // A static copy of the manual has no web UI beside it.
   findElement('web-ui-link').hidden = !/\/ui\/docs\/[^/]*$/.test(location.pathname);
@@ -23,9 +37,13 @@ document.addEventListener('DOMContentLoaded', () => {
     input.focus();
     input.select();
   });
-  const results = document.querySelector<HTMLElement>('ol#search-results');
-  if (results !== null) startSearchPage(input, findElement('search-status'), results);
-});
+  setUpSearch({
+    input,
+    panel: findElement('search-panel'),
+    status: findElement('search-status'),
+    list: findElement('search-results'),
+  });
+}
 
 /** On a narrow screen, `toggle` shows the sidebar in place of the page. */
 function setUpSidebar(sidebar: HTMLElement, toggle: HTMLElement): void {

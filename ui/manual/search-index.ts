@@ -8,8 +8,8 @@ export interface SearchSection {
   readonly page: string;
   readonly heading: string;
   readonly text: string;
-  /** Whether the page covers internals or history, which rank below the guides. */
-  readonly isBackground: boolean;
+  /** Release notes rank after all other sections. */
+  readonly isReleaseNote: boolean;
 }
 
 export interface SearchHit {
@@ -49,21 +49,24 @@ export function createSearch(sections: readonly SearchSection[]): (query: string
   return (query) => {
     // Flags and metrics consist of common words, so only their exact sequence identifies them.
     const phrase = new RegExp(tokenize(query).join(query.includes('_') ? '_' : '[^\\p{L}\\p{N}]+'), 'iu');
-    const results = strategies.values().map((options) => index.search(query, options));
-    return (results.find(({ length }) => length > 0) ?? [])
+    const results = strategies.map((options) => index.search(query, options));
+    // A match in the release notes alone must not hide the looser matches in the guides.
+    const hasGuide = (found: readonly { id: unknown }[]): boolean =>
+      found.some(({ id }) => sectionsByUrl.get(id as string)?.isReleaseNote === false);
+    return (results.find(hasGuide) ?? results.find(({ length }) => length > 0) ?? [])
       .flatMap(({ id, score, terms }) => {
         const section = sectionsByUrl.get(id as string);
         return section === undefined ? [] : { section, terms, score: score * getWeight(section, phrase) };
       })
-      .toSorted((a, b) => b.score - a.score)
+      .toSorted((a, b) => Number(a.section.isReleaseNote) - Number(b.section.isReleaseNote) || b.score - a.score)
       .slice(0, hitsMax)
       .map(({ section, terms }) => ({ section, excerpt: extractExcerpt(section.text, phrase, terms) }));
   };
 }
 
-function getWeight({ url, heading, text, isBackground }: SearchSection, phrase: RegExp): number {
+function getWeight({ url, heading, text }: SearchSection, phrase: RegExp): number {
   const phraseWeight = phrase.test(heading) || phrase.test(text) ? 4 : 1;
-  return phraseWeight * (url.includes('#') ? 1 : 2.5) * (isBackground ? 0.3 : 1);
+  return phraseWeight * (url.includes('#') ? 1 : 2.5);
 }
 
 function extractExcerpt(text: string, phrase: RegExp, terms: readonly string[]): string[] {

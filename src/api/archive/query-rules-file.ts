@@ -1,5 +1,5 @@
 /**
- * Reads the `--archive-rules` file (docs/archive.md). A rule that would not keep what its author meant is an error,
+ * Reads the `--archive-rules` file (docs/retention.md). A rule that would not keep what its author meant is an error,
  * because the traces would be gone by the time that anyone noticed.
  */
 import { readFile } from 'node:fs/promises';

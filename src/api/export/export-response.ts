@@ -1,5 +1,5 @@
 /**
- * Sends an export, as a plain file or as NDJSON with progress (docs/export.md).
+ * Sends an export, as a plain file or as NDJSON with progress (docs/explore.md).
  *
  * An export is a series of long queries, so it holds no view while it waits for its client. It never ends normally
  * unless it is complete: NDJSON has the verdict in its last line, and a plain file ends with a marker and an aborted

@@ -1,4 +1,4 @@
-/** `GET /api/v1/export/spans` and `GET /api/v1/export/groups`: everything that matches, as a file (docs/export.md). */
+/** `GET /api/v1/export/spans` and `GET /api/v1/export/groups`: everything that matches, as a file (docs/explore.md). */
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';

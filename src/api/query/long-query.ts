@@ -1,5 +1,5 @@
 /**
- * Serves a route that takes `timeout`: as one response, or as a stream with progress (docs/long-queries.md). A stream
+ * Serves a route that takes `timeout`: as one response, or as a stream with progress (docs/explore.md). A stream
  * starts only after the first slice, so a quick query has its usual status and headers.
  */
 import { PassThrough } from 'node:stream';

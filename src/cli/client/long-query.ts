@@ -1,5 +1,5 @@
 /**
- * Runs a query until it is done, with a progress bar (docs/long-queries.md). The server cancels the query when the
+ * Runs a query until it is done, with a progress bar (docs/explore.md). The server cancels the query when the
  * connection closes, so Ctrl-C needs no request.
  */
 import { parseGapHeaders } from '../../common/gap-encoding.ts';

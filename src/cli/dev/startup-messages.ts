@@ -89,7 +89,7 @@ export function formatLostQuorumInstructions(
   return `The cluster cannot accept spans: data is missing for ${idsWithoutData.join(' and ')}, and ${idsWithData.join(' and ')} alone cannot form a quorum.
 
 - If you still have the missing directories, press Ctrl-C, restore them, and run this command again.
-- If they are permanently lost, press Ctrl-C and recover from the remaining data (${getManualPagePath('recover')}):
+- If they are permanently lost, press Ctrl-C and recover from the remaining data (${getManualPagePath('backup')}):
   ${programName} recover --data ${nodes.map(({ data }) => data).join(',')} --cluster ${addresses}
 - In the meantime, you can still read traces:
   ${programName} trace get TRACE_ID --consistency stale --url ${nodes[0]?.http}`;

@@ -81,7 +81,7 @@ function drawCondition(context: Context): TenantCondition {
 
 /**
  * Returns the traces that a deletion would remove, and checks that each of them matches. Returns null if a gateway
- * refuses to join a hashed value with a log record in another cell, as docs/deletion.md describes.
+ * refuses to join a hashed value with a log record in another cell, as docs/cells.md describes.
  */
 async function previewDeletion(
   context: Context,

@@ -1,6 +1,6 @@
 /**
  * The corruption table: how the files of a stopped node are damaged, and how the node must react on restart.
- * test/system/corruption.test.ts runs every row. docs/health.md explains the outcomes.
+ * test/system/corruption.test.ts runs every row. docs/troubleshooting.md explains the outcomes.
  */
 import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -38,9 +38,9 @@ export const readGapDescriptions: ReadGapDescriptions = {
     title: 'Expired',
     example: { kind: 'expired' },
     meaning:
-      '[Retention](retention.md) has deleted earlier spans of the trace or, for a search, list or statistic, part of the time range. With the archive, this includes spans that were never archived, and spans that expired under the `--archive-keep` rule of any service or tenant, unless the query selects only traces that are [still kept](archive.md#report-on-archived-traces).',
+      '[Retention](retention.md) has deleted earlier spans of the trace or, for a search, list or statistic, part of the time range. With the archive, this includes spans that were never archived, and spans that expired under the `--archive-keep` rule of any service or tenant, unless the query selects only traces that are [still kept](retention.md#report-on-archived-traces).',
     remedy:
-      'A retry does not help. If the header also has `expired; archived=true`, the [archive](archive.md) has spans of the range: add `--archive` or `archive=true`. If it has `expired; undecided=true`, a gateway has omitted stored traces from a [negated query](joins.md#cells): start the time range later, or query each cell.',
+      'A retry does not help. If the header also has `expired; archived=true`, the [archive](retention.md#set-up-an-archive) has spans of the range: add `--archive` or `archive=true`. If it has `expired; undecided=true`, a gateway has omitted stored traces from a [negated query](cells.md): start the time range later, or query each cell.',
   },
   'expiry-unknown': {
     action: 'retry',
@@ -148,7 +148,7 @@ export const readGapDescriptions: ReadGapDescriptions = {
     absentFrom: ['lookups'],
     meaning:
       'An [aggregation](explore.md), a statistic, or a query in the Jaeger, Zipkin or Tempo API, covers only the most recent spans, usually because it timed out.',
-    remedy: 'Add a [`timeout`](long-queries.md) or narrow the time range, if the route accepts either.',
+    remedy: 'Add a [`timeout`](explore.md#wait-for-a-result) or narrow the time range, if the route accepts either.',
   },
   unrecognized: {
     action: 'accept',
@@ -163,7 +163,7 @@ export const deletionGapDescriptions: Readonly<Record<DeletionGapReason, GapDesc
   'archive-not-adopted': {
     action: 'repair',
     meaning:
-      "A [recovered](recover.md) or restored cluster has not fully taken over its archive. The files are not rewritten, and those that are newer than the cluster's Raft log are not searched.",
+      "A [recovered](backup.md#recover-from-the-loss-of-a-majority) or restored cluster has not fully taken over its archive. The files are not rewritten, and those that are newer than the cluster's Raft log are not searched.",
     remedy:
       'Run `quorate archive take-over`, then repeat the deletion. If the take-over cannot adopt some files, repair or remove them, and run it again.',
   },

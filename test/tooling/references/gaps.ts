@@ -93,13 +93,13 @@ A paginated result is incomplete if any of its pages reports a gap other than \`
 
 ## Incomplete aggregations
 
-An [aggregation](explore.md) never samples. If it has a gap, it returns what it has counted, with a warning that names what is missing. One that times out covers the newest part of its range, so [give it more time](long-queries.md) or narrow the range. To include expired spans, add [\`--archive\`](archive.md#report-on-archived-traces).
+An [aggregation](explore.md) never samples. If it has a gap, it returns what it has counted, with a warning that names what is missing. One that times out covers the newest part of its range, so [give it more time](explore.md#wait-for-a-result) or narrow the range. To include expired spans, add [\`--archive\`](retention.md#report-on-archived-traces).
 
 In the HTTP response, \`isComplete\` is then false, \`warnings\` gives the reasons, and \`notSearched\` lists the affected time ranges. In those ranges, an empty step is null instead of zero.
 
 ### Incomplete joins
 
-An aggregation with [conditions on whole traces](joins.md), such as \`{service:billing} !{service:ledger}\`, counts only the traces that are proven to match:
+An aggregation with [conditions on whole traces](search.md#trace-conditions), such as \`{service:billing} !{service:ledger}\`, counts only the traces that are proven to match:
 
 | Situation | Result |
 | --- | --- |
@@ -111,9 +111,9 @@ An HTTP request without \`timeout\` can miss one \`expired\` gap, in traces that
 
 ## Incomplete exports
 
-A [file of spans or groups](export.md), as written by \`quorate trace export\` or \`quorate trace aggregate --all\`, is incomplete if the export is interrupted or has a gap. Expired spans count as follows:
+A [file of spans or groups](explore.md#export-spans), as written by \`quorate trace export\` or \`quorate trace aggregate --all\`, is incomplete if the export is interrupted or has a gap. Expired spans count as follows:
 
-- If the archive has spans in the range that the log lacks, the export is incomplete unless you add [\`--archive\`](archive.md#report-on-archived-traces).
+- If the archive has spans in the range that the log lacks, the export is incomplete unless you add [\`--archive\`](retention.md#report-on-archived-traces).
 - If spans are in neither the log nor the archive, an export with a start time is incomplete. One without a start time has only a warning.
 
 | Client | An incomplete export |
@@ -150,7 +150,7 @@ ${renderTable(['Gap', 'Other headers', 'Search fields', 'Lookup in Zipkin, Jaege
 
 ## Accuracy of counts
 
-A count that may include [resent spans](otlp.md#duplicate-exports) lacks no data, so it has no gap, and a command exits with code 0. The following fields and headers mark such a count, or add detail to a gap.
+A count that may include [resent spans](integrations.md#duplicate-exports) lacks no data, so it has no gap, and a command exits with code 0. The following fields and headers mark such a count, or add detail to a gap.
 
 | Field or header | In | Meaning |
 | --- | --- | --- |

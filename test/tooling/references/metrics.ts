@@ -36,7 +36,7 @@ const sections: readonly { readonly title: string; readonly pattern: RegExp; rea
   {
     title: 'Changes and events',
     pattern: /^(changes|events)/,
-    note: 'The metrics of [changes](changes.md) require `--watch-changes` or `--change-webhook`, and the lag of [events](events.md) requires `--nats`.',
+    note: 'The metrics of [changes](alerts.md#change-detection) require `--watch-changes` or `--change-webhook`, and the lag of [events](events.md) requires `--nats`.',
   },
   {
     title: 'Service graph',

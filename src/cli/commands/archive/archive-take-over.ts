@@ -1,4 +1,4 @@
-/** `quorate archive take-over`: makes a restored or recovered cluster the owner of its archive (docs/recover.md). */
+/** `quorate archive take-over`: makes a restored or recovered cluster the owner of its archive (docs/backup.md). */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pluralize } from '../../../common/format.ts';
 import type { OwnershipStatus } from '../../../archive/archive.ts';
@@ -34,7 +34,7 @@ export const archiveTakeOver = defineClientCommand({
   command: 'take-over',
   describe: 'Fence off the previous cluster and adopt its archive after a restore or recovery',
   settings: takeOverSettings,
-  epilogue: `See ${formatDocsCommand('recover')} for details.`,
+  epilogue: `See ${formatDocsCommand('backup')} for details.`,
   run: async ({ url, yes, 'accept-loss': acceptLoss, 'in-place': inPlace }) => {
     const fetchPreview = async (): Promise<TakeOverPreview> =>
       (await fetchJson(url, `${takeOverPath}?acceptLoss=${acceptLoss}&inPlace=${inPlace}`, {

@@ -64,7 +64,7 @@ export const archiveCommand = defineClientCommand({
   command: 'archive',
   describe: 'Show the status of the Parquet archive, or manage it',
   settings: connectionSettings,
-  epilogue: `The archive consists of Parquet files that DuckDB, ClickHouse and other tools can read. See ${formatDocsCommand('archive')} for details.`,
+  epilogue: `The archive consists of Parquet files that DuckDB, ClickHouse and other tools can read. See ${formatDocsCommand('retention')} for details.`,
   subcommands: [archiveFiles, archiveWrite, archiveAccept, archiveSkip, archiveStop, archiveTakeOver],
   run: async ({ url }) => {
     const status = await fetchArchiveStatus(url, { isReadOnly: true });

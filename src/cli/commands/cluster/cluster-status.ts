@@ -42,7 +42,7 @@ const columnLegend = `Columns:
   ORIGINAL  size of the same data before it was packed
   PENDING   size of the data that is eligible for packing but not yet packed
   DONE      percentage of the eligible data that has been packed
-See ${formatDocsCommand('health')} for details.`;
+See ${formatDocsCommand('troubleshooting')} for details.`;
 
 export const clusterStatusCommand = defineClientCommand({
   command: 'status',

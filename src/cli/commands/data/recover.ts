@@ -1,7 +1,7 @@
 /**
  * `quorate recover`: recovers a cluster that has lost its quorum. It shows a table of the remaining data, and with
  * `--yes` creates a single-node cluster from the longest log. It reads copies of the directories, and refuses to run
- * while anything accepts connections at a voter's address. docs/recover.md is the runbook.
+ * while anything accepts connections at a voter's address. docs/backup.md is the runbook.
  */
 import { resolve } from 'node:path';
 import type { ResolvedSettings } from '../../../config/command-flags.ts';
@@ -23,7 +23,7 @@ import { formatTable } from '../../output/table.ts';
 
 /**
  * A voter that accepts no connection within this time counts as stopped. It could also be partitioned, so
- * docs/recover.md requires the operator to confirm that it is stopped.
+ * docs/backup.md requires the operator to confirm that it is stopped.
  */
 const connectTimeoutMs = 3_000;
 
@@ -70,7 +70,7 @@ export const recoverCommand = defineCommand({
   command: 'recover',
   describe: "Rebuild a cluster from one node's data after permanent loss of quorum (last resort)",
   settings: recoverSettings,
-  epilogue: `This command can lose acknowledged spans. Before you run it, read ${formatDocsCommand('recover')}, which explains when and how to use it.`,
+  epilogue: `This command can lose acknowledged spans. Before you run it, read ${formatDocsCommand('backup')}, which explains when and how to use it.`,
   run: async (settings) => {
     // yargs would use only the last `--data`, and silently ignore the others.
     if (process.argv.filter((arg) => /^--data(=|$)/.test(arg)).length > 1)

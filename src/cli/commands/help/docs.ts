@@ -1,7 +1,8 @@
 /** `quorate docs`: prints the manual. It reads the package's own files, so it needs no cluster and no other program. */
 import { readFileSync, realpathSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { getPageName, manualIndexPath, parseManualIndex } from '../../../common/manual-pages.ts';
+import { getPageName, internalPagePaths, manualIndexPath, parseManualIndex } from '../../../common/manual-pages.ts';
+import { findRedirect } from '../../../common/manual-redirects.ts';
 import { findNearestName } from '../../../common/nearest-name.ts';
 import { builtManualUrl, markdownManualUrl } from '../../../common/program-files.ts';
 import { CommandError, defineCommand, getArgumentValues } from '../../command.ts';
@@ -47,8 +48,16 @@ ${new URL('index.html', builtManualUrl).href}
 /** Accepts what messages and links contain, such as `/opt/quorate/docs/holds.md` and `holds.md#release`. */
 function findPagePath(request: string): string {
   const pages = readContents().flatMap((group) => group.pages);
-  const file = basename(request.replace(/#.*/, ''));
+  const [requestedPath = '', anchor] = request.split('#');
+  const file = basename(requestedPath);
   const name = file.replace(/\.(?:md|html)$/, '').toLowerCase();
+  const redirect = findRedirect(name, anchor);
+  if (redirect !== null) {
+    process.stderr.write(`${request} has moved to ${redirect}\n`);
+    return findPagePath(redirect);
+  }
+  const internalPath = internalPagePaths.find((path) => getPageName(path) === name);
+  if (internalPath !== undefined) return internalPath;
   const page =
     pages.find(({ path }) => path === file) ??
     pages.find((candidate) => candidate.name === name) ??
