@@ -53,13 +53,13 @@ export function renderGapsPage(): string {
 
 # Incomplete results
 
-A *gap* is a reason why a [read](#read-gaps) may lack data, or why a [deletion](#deletion-gaps) may have missed a trace. For example, part of the time range has expired, or the query timed out. Quorate then returns the partial result, and reports the gap. This page explains how to detect one, and what to do about each kind. A result that lacks no data can still be [approximate](#accuracy-of-counts).
+A *gap* is a reason why a [read](#read-gaps) may lack data, or why a [deletion](#deletion-gaps) may have missed a trace. For example, part of the time range has expired, or the query timed out. Quorate then returns the partial result, and reports the gap. A result without gaps can still be [approximate](#accuracy-of-counts).
 
 ## Check a read
 
-A command prints a warning for each gap. It exits with code 1 if a retry or a repair could return more data, as after a timeout, and with code 0 if the spans have expired. [Exports to a file](#incomplete-exports) are stricter. The web UI [marks what is missing](#partial-results-in-the-web-ui).
+A command prints a warning for each gap. It exits with code 1 if a retry or a repair could return more data, as after a timeout, and with code 0 if the spans have expired. [Exports to a file](#incomplete-exports) are stricter.
 
-Over HTTP, a response with status 200 can be incomplete, and a trace that is not found can be in a gap. One check covers every read of spans, in every HTTP API: the result may lack data if the response has the header \`Quorate-Gaps\`.
+Over HTTP, a response with status 200 can be incomplete, and a trace that is not found can be in a gap. In every HTTP API, a read of spans may lack data if the response has the header \`Quorate-Gaps\`.
 
 \`\`\`sh
 curl -fsS -D headers.txt -o result.json 'http://localhost:4318/api/v1/aggregate?measure=count&from=now-7d&timeout=4m'
@@ -71,7 +71,7 @@ quorate-gaps: expired, not-searched; reason=time
 the result is incomplete
 \`\`\`
 
-Items are separated by commas. Each is a kind, followed by its parameters, whose values are percent-encoded. Look up each item under [Read gaps](#read-gaps).
+Items are separated by commas. Each is a [kind](#read-gaps), followed by its parameters, whose values are percent-encoded.
 
 A stream can encounter a gap after it has sent its headers. For NDJSON, check the field \`gaps\` of the last line instead, and for \`/api/v1/turns\`, that of the body. It lists all items, and is absent if there are none:
 
@@ -83,17 +83,11 @@ A paginated result is incomplete if any of its pages reports a gap other than \`
 
 ## Partial results in the web UI
 
-| View | Sign of a partial result |
-| --- | --- |
-| *Traces* | The heatmap hatches the time that was not fully searched. |
-| Attribute comparison (\`w\`) | A sample without findings is called inconclusive, and its size is given. |
-| *Explore*, a service's page, *AI agents* | The charts hatch the time that was not counted. *Explore* then calculates no changes from an earlier period. |
-| *Map*, callers and dependencies | The number of sampled spans is given, because calls and failures may be missing. |
-| *Services*, *Exceptions* | Totals are lower bounds, and an empty page shows *The count is incomplete*. |
+Charts and the heatmap hatch the time that was not fully searched. In a partial result, the totals of *Services* and *Exceptions* are lower bounds, and *Explore* shows no changes from an earlier period. The *Map* may lack calls and failures, and an attribute comparison without findings is inconclusive. Both give the size of their sample.
 
 ## Incomplete aggregations
 
-An [aggregation](explore.md) never samples. If it has a gap, it returns what it has counted, with a warning that names what is missing. One that times out covers the newest part of its range, so [give it more time](explore.md#wait-for-a-result) or narrow the range. To include expired spans, add [\`--archive\`](retention.md#report-on-archived-traces).
+An [aggregation](explore.md) never samples. If it has a gap, it returns what it has counted. One that times out covers the newest part of its range, so [give it more time](explore.md#wait-for-a-result) or narrow the range. To include expired spans, add [\`--archive\`](retention.md#report-on-archived-traces).
 
 In the HTTP response, \`isComplete\` is then false, \`warnings\` gives the reasons, and \`notSearched\` lists the affected time ranges. In those ranges, an empty step is null instead of zero.
 
@@ -107,7 +101,7 @@ An aggregation with [conditions on whole traces](search.md#trace-conditions), su
 | Some spans of a trace have expired, and could decide whether it matches. | The trace is omitted, and the result has the gap \`expired\`. |
 | The first group matches more than about 1.5 million traces, or 500,000 through a gateway with cells. | A query with \`timeout\` repeats its scans for up to 32 hash partitions of the trace IDs, and is rejected if it needs more. Any other query covers only the newest traces, and names the time that is incomplete. |
 
-An HTTP request without \`timeout\` can miss one \`expired\` gap, in traces that last for more than an hour. Suppose that you count \`{service:billing} {service:fraud error}\` from 10:00, and that spans before 09:00 have expired. One trace had its fraud error at 08:55, and its billing span at 10:30. If fraud errors are rare, the join starts from those that are still stored. It never examines that trace, and so does not report that it was omitted. Add \`timeout\` to get the gap.
+An HTTP request without \`timeout\` can miss one \`expired\` gap, in traces that last for more than an hour. Suppose that you count \`{service:billing} {service:fraud error}\` from 10:00, and that spans before 09:00 have expired. One trace had its fraud error at 08:55, and its billing span at 10:30. If fraud errors are rare, the join starts from those that are still stored. It omits that trace without reporting it. Add \`timeout\` to get the gap.
 
 ## Incomplete exports
 
@@ -131,14 +125,7 @@ ${joinParagraphs(readSections)}
 
 ## How each protocol reports a gap
 
-All HTTP APIs set \`Quorate-Gaps\` and the other headers in the table below, and Jaeger's gRPC searches and lists send them as metadata. Because clients rarely show headers, some APIs also report a gap in the response itself:
-
-| API | Report |
-| --- | --- |
-| Jaeger v1 | A warning on the trace |
-| Tempo v2 | The status \`PARTIAL\` |
-| [MCP tools](tools.md) | A note |
-| Zipkin, Jaeger v3 and Jaeger gRPC | These cannot mark a trace as partial. A lookup either adds a warning to a span, or fails. |
+All HTTP APIs set \`Quorate-Gaps\` and the headers below, and Jaeger's gRPC searches and lists send them as metadata. Because clients rarely show headers, Jaeger v1 also adds a warning to the trace, Tempo v2 sets the status \`PARTIAL\`, and [MCP tools](tools.md) add a note. Zipkin, Jaeger v3 and Jaeger gRPC cannot mark a trace as partial, so a lookup adds a warning to a span, or fails.
 
 Jaeger and Zipkin responses have no closing field, so a gap that they encounter after the headers appears only as that warning or error. Event streams never end, so their headers describe the time of the request. Requests for the state of a single cluster, such as its status or alerts, report [other cells](cells.md) in \`Quorate-Skipped-Cells\` instead.
 
@@ -150,14 +137,13 @@ ${renderTable(['Gap', 'Other headers', 'Search fields', 'Lookup in Zipkin, Jaege
 
 ## Accuracy of counts
 
-A count that may include [resent spans](integrations.md#duplicate-exports) lacks no data, so it has no gap, and a command exits with code 0. The following fields and headers mark such a count, or add detail to a gap.
+A count that may include [resent spans](integrations.md#duplicate-exports) lacks no data, so it has no gap, and a command exits with code 0. These fields and headers mark such a count, or describe a gap:
 
 | Field or header | In | Meaning |
 | --- | --- | --- |
 | \`counted\` | [Statistics](http.md#statistics) | \`"all"\` if the counts are exact. \`{"atLeast", "atMost"}\` if only bounds are known, for example because of resent spans. \`{"share"}\` if a cell that has not been [upgraded](upgrade.md) has estimated the counts from that fraction of the spans. |
 | \`more\` | Statistics | A list has more items than the response contains. |
 | \`summarisedFrom\` (in ms), \`searchedTo\` (in ns) | Statistics | The time from which the results are complete, or \`null\` if they are complete for the whole time range. |
-| \`isComplete\` | [Aggregations](explore.md#http-api) | If it is false, the result [lacks data](#incomplete-aggregations). |
 | \`isApproximate\` | Each measure of an aggregation | The value is [estimated](explore.md#measures) or [uncertain](explore.md#uncertain-values), or may include resent spans. |
 | \`Quorate-Repeated\` | The metrics of the [Tempo](grafana.md) and [Jaeger](integrations.md#jaeger) APIs | The number of spans that may have been counted twice. |
 | \`Quorate-More: series\` | TraceQL metrics | Series were omitted because of a [limit](grafana.md#partial-and-estimated-results). The response also has the gap \`not-searched; reason=limit\`. |
