@@ -277,7 +277,7 @@ const storageSettings = {
     kind: 'scalar',
     placeholder: 'DIR|s3://BUCKET/PREFIX',
     description:
-      'Archives spans as Parquet files in an S3 bucket, or in a directory that all nodes share. Spans do not expire until they are archived. Use the same value on all nodes. See archive.md.',
+      'Archives spans as Parquet files in an S3 bucket, or in a directory that all nodes share. Spans do not expire until they are archived. Use the same value on all nodes. See retention.md.',
     parse: parseArchiveLocation,
     default: '<none>',
   },
@@ -301,7 +301,7 @@ const storageSettings = {
     default: '<forever>',
   },
   'archive-rules': createFileSetting(
-    'YAML file of rules that keep archived traces for longer than --archive-keep if they match a query or fall into a sample. It is read at startup. Removing, editing or shortening a rule requires --confirm-policy-change. See archive.md.',
+    'YAML file of rules that keep archived traces for longer than --archive-keep if they match a query or fall into a sample. It is read at startup. Removing, editing or shortening a rule requires --confirm-policy-change. See retention.md.',
   ),
   'archive-trace-window': {
     kind: 'scalar',
@@ -312,7 +312,7 @@ const storageSettings = {
     default: '5m',
   },
   'archive-proofs': createBooleanSetting(
-    'Records hashes of archived traces, so that `quorate trace prove` can show an auditor that a trace has not changed since a checkpoint. Applies only to new archive files, and requires --archive. Use the same value on all nodes. See proofs.md.',
+    'Records hashes of archived traces, so that `quorate trace prove` can show an auditor that a trace has not changed since a checkpoint. Applies only to new archive files, and requires --archive. Use the same value on all nodes. See holds.md.',
   ),
   duckdb: {
     kind: 'scalar',

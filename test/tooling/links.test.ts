@@ -34,7 +34,9 @@ it('every page that an error message or help text names exists', () => {
   const sources = globSync('src/**/*.ts', { cwd: root }).map((path) => join(root, path));
   const referenced = sources.flatMap((path) =>
     Array.from(
-      readFileSync(path, 'utf8').matchAll(/(?:getManualPagePath|formatDocsCommand)\('([\w-]+)'\)|docs\/([\w-]+)\.md/g),
+      readFileSync(path, 'utf8').matchAll(
+        /(?:getManualPagePath|formatDocsCommand)\('([\w-]+)'\)|(?:docs\/|See )([\w-]+)\.md/g,
+      ),
       (match) => match[1] ?? match[2],
     ),
   );

@@ -61,7 +61,7 @@ test('every page and section of the 1.1.0 manual exists or has a redirect', () =
     .trim()
     .split('\n')
     .flatMap((line) => {
-      const [page = '', ...anchors] = line.split(' ');
+      const [page = '', ...anchors] = line.split(' #');
       return [page, ...anchors.map((anchor) => `${page}#${anchor}`)];
     });
   expect(released.length).toBeGreaterThan(400);
@@ -113,8 +113,8 @@ test.each([
   ['replace a dead node', /^members\.html/],
   ['GDPR delete user', /^deletion\.html/],
   ['how much disk do I need', /^sizing\.html/],
-  ['rotate token', /^(security|deploy)\.html#/],
-  ['renew certificate', /^deploy\.html#/],
+  ['rotate token', /^security\.html#/],
+  ['renew certificate', /^security\.html#renew/],
   ['upgrade from 1.0', /^upgrade\.html/],
   ['restore backup', /^backup\.html/],
   ['change retention', /^(retention|safety-policy)\.html/],
