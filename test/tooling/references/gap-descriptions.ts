@@ -40,7 +40,7 @@ export const readGapDescriptions: ReadGapDescriptions = {
     meaning:
       '[Retention](retention.md) has deleted earlier spans of the trace or, for a search, list or statistic, part of the time range. With the archive, this includes spans that were never archived, and spans that expired under the `--archive-keep` rule of any service or tenant, unless the query selects only traces that are [still kept](retention.md#report-on-archived-traces).',
     remedy:
-      'A retry does not help. If the header also has `expired; archived=true`, the [archive](retention.md#set-up-an-archive) has spans of the range: add `--archive` or `archive=true`. If it has `expired; undecided=true`, a gateway has omitted stored traces from a [negated query](cells.md): start the time range later, or query each cell.',
+      'A retry does not help. If the header also has `expired; archived=true`, the [archive](retention.md#set-up-an-archive) has spans of the range: add `--archive` or `archive=true`. If it has `expired; undecided=true`, a gateway has omitted stored traces from a [negated query](cells.md#joins-across-cells): start the time range later, or query each cell.',
   },
   'expiry-unknown': {
     action: 'retry',
@@ -138,7 +138,7 @@ export const readGapDescriptions: ReadGapDescriptions = {
     example: { kind: 'not-searched', reason: 'sample' },
     absentFrom: ['lookups'],
     meaning:
-      'A list, statistic or metric is based on a sample of the spans, or a [TraceQL search](grafana.md#partial-and-estimated-results) tested only some of the traces that reach beyond its range.',
+      'A list, statistic or metric is based on a sample of the spans, or a [TraceQL search](grafana.md#related-spans-outside-the-time-range) tested only some of the traces that reach beyond its range.',
     remedy: 'Narrow the time range, if the route accepts one.',
   },
   time: {
@@ -163,7 +163,7 @@ export const deletionGapDescriptions: Readonly<Record<DeletionGapReason, GapDesc
   'archive-not-adopted': {
     action: 'repair',
     meaning:
-      "A [recovered](backup.md#recover-from-the-loss-of-a-majority) or restored cluster has not fully taken over its archive. The files are not rewritten, and those that are newer than the cluster's Raft log are not searched.",
+      "A recovered or restored cluster has not fully [taken over its archive](backup.md#6-take-over-the-archive). The files are not rewritten, and those that are newer than the cluster's Raft log are not searched.",
     remedy:
       'Run `quorate archive take-over`, then repeat the deletion. If the take-over cannot adopt some files, repair or remove them, and run it again.',
   },

@@ -57,7 +57,7 @@ A *gap* is a reason why a [read](#read-gaps) may lack data, or why a [deletion](
 
 ## Check a read
 
-A command prints a warning for each gap. It exits with code 1 if a retry or a repair could return more data, as after a timeout, and with code 0 if the spans have expired. [Exports to a file](#incomplete-exports) are stricter.
+A command prints a warning for each gap. It exits with code 1 for most, such as a timeout, but with [code 0 for some](#how-each-protocol-reports-a-gap), such as expired or unreplicated spans. [Exports to a file](#incomplete-exports) are stricter.
 
 Over HTTP, a response with status 200 can be incomplete, and a trace that is not found can be in a gap. In every HTTP API, a read of spans may lack data if the response has the header \`Quorate-Gaps\`.
 
