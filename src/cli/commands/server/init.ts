@@ -96,7 +96,7 @@ function formatNextSteps({ hosts, gateway, sharedName, applicationUrl }: Deploym
       ...lines.map((line) => `     ${line}`),
     ]),
     '',
-    `The certificates expire in a year. ${formatDocsCommand('deploy')} explains how to renew them, change settings and restore a backup.`,
+    `The certificates expire in a year. ${formatDocsCommand('security')} explains how to renew them, and ${formatDocsCommand('deploy')} how to change settings.`,
     '',
   ].join('\n');
 }
