@@ -77,6 +77,7 @@ ${page.html}
 </article>
 </main>
 ${renderOutline(page.sections)}
+<script async src="assets/sections.js"></script>
 </body>
 </html>
 `;

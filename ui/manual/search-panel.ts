@@ -1,6 +1,6 @@
 /**
  * Shows search results in place of the page while the user types. The query is kept in the URL, so that the Back button
- * returns to the results. The text to search is large, so it is loaded only once the search box is used.
+ * returns to the results. Indexing the text takes time, so it starts only once the search box is used.
  */
 import { createSearch, type SearchHit, type SearchSection } from './search-index.ts';
 
@@ -72,14 +72,9 @@ export function setUpSearch({ input, panel, status, list }: SearchElements): voi
   });
 }
 
-/** Returns null if the script cannot be loaded. */
+/** The page loads the text in the background. Returns null if that failed. */
 async function loadSearch(): Promise<Search | null> {
-  const script = Object.assign(document.createElement('script'), { src: 'assets/sections.js' });
-  await new Promise((resolve) => {
-    script.addEventListener('load', resolve);
-    script.addEventListener('error', resolve);
-    document.head.append(script);
-  });
+  if (document.readyState !== 'complete') await new Promise((resolve) => window.addEventListener('load', resolve));
   return globalThis.manualSections === undefined ? null : createSearch(globalThis.manualSections);
 }
 
