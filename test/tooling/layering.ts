@@ -201,7 +201,10 @@ const rules: Readonly<Record<string, ImportRule>> = {
     deny: ['src/common/program-files.ts'],
     packages: ['preact', '@preact/signals', 'marked'],
   },
-  'ui/manual': { allow: ['ui/base.css', 'ui/stored-settings.ts'], packages: ['minisearch'] },
+  'ui/manual': {
+    allow: ['ui/base.css', 'ui/stored-settings.ts', 'src/common/manual-redirects.ts'],
+    packages: ['minisearch'],
+  },
   'ui/vite.config.ts': { allow: ['ui/saved/build.ts'], packages: ['vite'] },
   'ui/saved/build.ts': { allow: ['ui/saved/saved-trace.ts'], packages: ['vite', 'node:crypto'] },
 };
