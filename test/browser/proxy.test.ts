@@ -77,7 +77,7 @@ test('serves every view through `kubectl proxy`', async () => {
     '/ui/docs/search-results.html?q=hold',
   ]) {
     await page.goto(proxy.url + route);
-    await page.locator('h1').first().waitFor();
+    await page.getByRole('heading', { level: 1 }).first().waitFor();
   }
   await page.goto(`${proxy.url}/ui/tail`);
   await page.getByText('appear here as soon as they are stored').waitFor();
