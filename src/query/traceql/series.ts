@@ -64,7 +64,7 @@ export interface SeriesKey {
 
 export const toSeriesKey = (labels: Labels): SeriesKey => ({
   id: joinKeys(labels.map(({ value }) => toValueKey(value))),
-  labels: labels.map((label) => ({ ...label, value: toGroupValue(label.value) })),
+  labels,
 });
 
 /**
@@ -180,7 +180,9 @@ export class MetricSeries {
       return undefined;
     }
     if (series === undefined) {
-      this.#series.set(key.id, (series = { id: key.id, labels: key.labels, steps: new Map() }));
+      // Equal values can differ in form, and the label must not depend on which span came first.
+      const labels = key.labels.map((label) => ({ ...label, value: toGroupValue(label.value) }));
+      this.#series.set(key.id, (series = { id: key.id, labels, steps: new Map() }));
       const rowCost = costs.series + this.#grid.count * costs.emptyStep + key.id.length * costs.labelCharacter;
       this.#cost += rowCost * Math.max(1, this.#metric.quantiles.length);
     }
