@@ -11,6 +11,25 @@ export function findRedirect(page: string, anchor = ''): string | null {
 /** Converts a location to a URL that is relative to any page of the site. */
 export const formatManualUrl = (location: string): string => location.replace(/^[^#]+/, '$&.html');
 
+/** The pages whose titles have changed, by their former title in lower case. `quorate docs` accepts a title. */
+export const pagesByFormerTitle: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    aggregations: 'explore',
+    'alert rules': 'alerts',
+    'audit proofs': 'proofs',
+    'cells reference': 'cells-reference',
+    'change detection': 'changes',
+    'conditions on whole traces': 'joins',
+    'disaster recovery': 'recover',
+    exports: 'export',
+    'legal holds': 'holds',
+    'long queries': 'long-queries',
+    'many groups': 'high-cardinality',
+    'protocol rules': 'protocol',
+    sql: 'archive-sql',
+  }),
+);
+
 export const manualRedirects: ReadonlyMap<string, string> = new Map(
   Object.entries({
     'alerts#cells': 'cells',

@@ -2,7 +2,7 @@
 import { readFileSync, realpathSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { getPageName, internalPagePaths, manualIndexPath, parseManualIndex } from '../../../common/manual-pages.ts';
-import { findRedirect } from '../../../common/manual-redirects.ts';
+import { findRedirect, pagesByFormerTitle } from '../../../common/manual-redirects.ts';
 import { findNearestName } from '../../../common/nearest-name.ts';
 import { builtManualUrl, markdownManualUrl } from '../../../common/program-files.ts';
 import { CommandError, defineCommand, getArgumentValues } from '../../command.ts';
@@ -50,7 +50,8 @@ function findPagePath(request: string): string {
   const pages = readContents().flatMap((group) => group.pages);
   const [requestedPath = '', anchor] = request.split('#');
   const file = basename(requestedPath);
-  const name = file.replace(/\.(?:md|html)$/, '').toLowerCase();
+  const nameOrTitle = file.replace(/\.(?:md|html)$/, '').toLowerCase();
+  const name = pagesByFormerTitle.get(nameOrTitle) ?? nameOrTitle;
   const redirect = findRedirect(name, anchor);
   if (redirect !== null) {
     process.stderr.write(`${request} has moved to ${redirect}\n`);

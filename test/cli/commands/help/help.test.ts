@@ -50,6 +50,7 @@ test.each([
   ['security', 'docs/security.md'],
   ['SECURITY.md', 'SECURITY.md'],
   ['protocol', 'docs/protocol.md'],
+  ['Legal holds', 'docs/holds.md'],
   ['/opt/quorate/docs/holds.md#anchor', 'docs/holds.md'],
 ])('`docs %s` prints %s', async (page, path) => {
   expect(await runCli(['docs', page])).toEqual({ code: 0, stdout: readFileSync(join(root, path), 'utf8'), stderr: '' });
@@ -57,6 +58,7 @@ test.each([
 
 test.each([
   ['recover', 'backup'],
+  ['Disaster recovery', 'backup'],
   ['/opt/quorate/docs/health.md#full-disks', 'troubleshooting'],
   ['deploy#restore-the-backup', 'backup'],
 ])('`docs %s` prints the page %s, to which it has moved', async (request, page) => {
