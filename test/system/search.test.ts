@@ -17,6 +17,11 @@ const scansPerReader = 3;
 /** Exports traces through all nodes, and records the IDs of the acknowledged ones. */
 class Writers {
   readonly acked: string[] = [];
+  /**
+   * Each scan covers all traces so far, so writers with a fixed pace would outrun the readers on a slow machine. The
+   * readers raise this limit with every page.
+   */
+  maxTraces = 1_500;
   #stopped = false;
   readonly #running: Promise<void>[];
 
@@ -29,8 +34,7 @@ class Writers {
       const { body, traceId } = createSmallExport(random, { spans: 2 });
       if ((await client.export(body)).outcome === 'ok') this.acked.push(traceId);
       else await delay(20);
-      // Each scan covers all traces so far. At full speed, the writers would outpace the readers on a slow machine.
-      if (this.acked.length > 1_500) await delay(200);
+      while (this.acked.length >= this.maxTraces && !this.#stopped) await delay(20);
     }
   }
 
@@ -41,7 +45,11 @@ class Writers {
 }
 
 /** Returns the trace IDs of all pages, fetching each page from a random node. */
-async function paginate(clients: readonly QuorateClient[], random: SeededRandom): Promise<string[]> {
+async function paginate(
+  clients: readonly QuorateClient[],
+  random: SeededRandom,
+  onPage: () => void,
+): Promise<string[]> {
   const traceIds: string[] = [];
   let after: string | null = null;
   do {
@@ -54,6 +62,7 @@ async function paginate(clients: readonly QuorateClient[], random: SeededRandom)
     );
     traceIds.push(...page.traces.map(({ traceId }) => traceId));
     after = page.next;
+    onPage();
   } while (after !== null);
   return traceIds;
 }
@@ -70,7 +79,7 @@ test('five paginating clients see no duplicate or missing traces while the leade
     const random = new SeededRandom(100 + index);
     for (let round = 0; round < scansPerReader; round += 1) {
       const expected = [...writers.acked];
-      const traceIds = await paginate(cluster.clients, random);
+      const traceIds = await paginate(cluster.clients, random, () => (writers.maxTraces += 1));
       const seen = new Set(traceIds);
       expect(traceIds.length - seen.size, 'duplicate traces').toBe(0);
       expect(expected.filter((traceId) => !seen.has(traceId))).toEqual([]);
