@@ -4,7 +4,7 @@ import { dayMs, nsPerMs } from '../../common/units.ts';
 import { TraceMatcher, type TraceSummary } from '../filter/trace-matcher.ts';
 import type { TraceCondition } from '../language/query.ts';
 import { drainSearch, search, type SearchOptions } from '../search/search.ts';
-import type { TimeRangeNs } from '../time/time-range.ts';
+import { allTime, intersectTimeRanges, type TimeRangeNs } from '../time/time-range.ts';
 import { type ProjectedSpanSet, compileProjection } from './projection.ts';
 import { compileStages, type SpanSet } from './pipeline.ts';
 import { buildSpanTree } from './span-tree.ts';
@@ -77,15 +77,23 @@ export async function findTraces(
   }
 }
 
-/** The number of traces that `addStraddlingTraces` tests per spanset, inside the time range and again before it. */
+/** The number of traces that `addStraddlingTraces` tests per spanset inside the time range, and on each side of it. */
 export const maxStraddlingCandidates = 500;
-const straddlingLookbackNs = BigInt(dayMs) * nsPerMs;
+/** How far outside the time range a spanset may start. */
+const straddlingMarginNs = BigInt(dayMs) * nsPerMs;
 
 const listGroups = (condition: TraceCondition): TraceCondition[] =>
   'operands' in condition ? condition.operands.flatMap(listGroups) : [condition];
 
 const requiresSeveralGroups = (condition: TraceCondition): boolean =>
   'operands' in condition && (condition.kind === 'and' || condition.operands.some(requiresSeveralGroups));
+
+/** Whether every trace that meets `condition` meets one of the `groups`. */
+function isCoveredBy(condition: TraceCondition, groups: ReadonlySet<TraceCondition>): boolean {
+  if (!('operands' in condition)) return groups.has(condition);
+  const isCovered = (operand: TraceCondition): boolean => isCoveredBy(operand, groups);
+  return condition.kind === 'and' ? condition.operands.some(isCovered) : condition.operands.every(isCovered);
+}
 
 /**
  * `searchTraces` requires all spansets of `&&` and of structural operators in the time range, which lets the rarest one
@@ -112,21 +120,28 @@ async function addStraddlingTraces(
     yield* matcher.evaluate(spans);
     if (matcher.rank !== null) results.push({ summary: matcher.summarize(traceId), sets: yield* project(sets) });
   };
-  const earliestNs = time.fromNs > straddlingLookbackNs ? time.fromNs - straddlingLookbackNs : 0n;
-  let hasUntested = false;
-  for (const range of time.fromNs === 0n ? [time] : [time, { fromNs: earliestNs, toNs: time.fromNs - 1n }]) {
-    for (const traces of groups) {
+  const before = intersectTimeRanges(allTime, { fromNs: time.fromNs - straddlingMarginNs, toNs: time.fromNs - 1n });
+  const after = intersectTimeRanges(allTime, { fromNs: time.toNs + 1n, toNs: time.toNs + straddlingMarginNs });
+  // The groups that have no untested candidates.
+  const testedInside = new Set(groups);
+  const testedOutside = new Set(groups);
+  for (const range of [time, before, after].filter(({ fromNs, toNs }) => fromNs <= toNs)) {
+    const tested = range === time ? testedInside : testedOutside;
+    for (const traces of tested) {
       if (results.length >= limit) return fullCoverage;
       // A full page can have a cursor although no trace remains, so the page has room for one more.
       const request = { traces, time: range, limit: maxStraddlingCandidates + 1, after: null };
       const { isTruncated, next } = await drainSearch(search(request, { ...options, isOnlyPage: true, visit }));
       if (isTruncated) return { searchedToNs: time.fromNs, gaps: [] };
-      hasUntested ||= next !== null;
+      if (next !== null) tested.delete(traces);
     }
     // Every result has a spanset in the time range, so the candidates there include them all.
-    if (!hasUntested) return fullCoverage;
+    if (testedInside.size === groups.length) return fullCoverage;
   }
-  return results.length >= limit
+  // Every missing result also has a spanset outside the range, and has each spanset that the query requires.
+  const isComplete =
+    testedOutside.size === groups.length || isCoveredBy(condition, testedInside.intersection(testedOutside));
+  return isComplete || results.length >= limit
     ? fullCoverage
     : { searchedToNs: null, gaps: [{ kind: 'not-searched', reason: 'sample' }] };
 }

@@ -1,5 +1,6 @@
 /** Traces that reach beyond the time range, or beyond the uint32 `durationMs` of Tempo's API. */
-import { expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { hourMs } from '../../../src/common/units.ts';
 import { maxStraddlingCandidates } from '../../../src/query/traceql/find-traces.ts';
 import { deriveTraceId, getJson, sendSpans, toNs } from '../../support/json-spans.ts';
 import { TestNode } from '../test-node.ts';
@@ -48,35 +49,64 @@ test('a search evaluates all spans of a trace that has one matching span in the 
   expect(await search(`${child} >> ${root}`)).toEqual([]);
 });
 
-test('a search is incomplete if it leaves candidates untested and does not fill its limit', async () => {
-  const node = await TestNode.start();
-  onTestFinished(() => node.stop());
-  const nowMs = Date.now();
-  const createSpan = (trace: string, id: string, agoMs: number) => ({
-    trace,
-    id,
-    startNs: toNs(nowMs - agoMs),
-    endNs: toNs(nowMs),
-  });
-  const sendDeploys = (from: number, count: number) =>
-    sendSpans(
-      node.url,
-      Array.from({ length: count }, (_, index) => createSpan(`${from + index}`, 'deploy', 60_000 + from + index)),
-    );
-  const search = async (limit: number) => {
-    const query = new URLSearchParams({ q: '{ name = "pipeline" } && { name = "deploy" }', limit: `${limit}` });
+describe('a search that leaves candidates untested', () => {
+  const endMs = Date.now() - 2 * hourMs;
+  const startMs = endMs - hourMs;
+  const timesMs = { before: startMs - hourMs, inside: startMs + 60_000, after: endMs + hourMs };
+  const createSpans = (name: string, place: keyof typeof timesMs, count: number) =>
+    Array.from({ length: count }, (_, index) => {
+      const startNs = toNs(timesMs[place] + index);
+      // The oldest span of each name belongs to the only trace that can match.
+      return { trace: index === 0 ? 'shared' : `${name} ${place} ${index}`, id: name, startNs, endNs: startNs + 1n };
+    });
+  /** Returns the gaps, followed by the root service of each row that Grafana gets. */
+  async function search(spans: ReturnType<typeof createSpans>, q: string, limit: number): Promise<(string | null)[]> {
+    const node = await TestNode.start();
+    onTestFinished(() => node.stop());
+    await sendSpans(node.url, spans);
+    const query = new URLSearchParams({
+      q,
+      limit: String(limit),
+      start: String(Math.floor(startMs / 1_000)),
+      end: String(Math.floor(endMs / 1_000)),
+    });
     const response = await fetch(`${node.url}/tempo/api/search?${String(query)}`, {
       headers: { 'user-agent': 'Grafana/12' },
     });
     const { traces } = (await response.json()) as { traces: { rootServiceName: string }[] };
     return [response.headers.get('quorate-gaps'), ...traces.map(({ rootServiceName }) => rootServiceName)];
-  };
-  await sendSpans(node.url, [createSpan('0', 'pipeline', 7_200_000)]);
-  await sendDeploys(0, maxStraddlingCandidates);
-  expect(await search(2)).toEqual([null, 'shop']);
+  }
 
   // The search reads one further candidate to find out whether there are more.
-  await sendDeploys(maxStraddlingCandidates, 2);
-  expect(await search(2)).toEqual(['not-searched; reason=sample', 'Incomplete result', 'shop']);
-  expect(await search(1)).toEqual([null, 'shop']);
+  const many = maxStraddlingCandidates + 2;
+  const complete = [null, 'shop'];
+  const gap = ['not-searched; reason=sample', 'Incomplete result'];
+  const both = '{ name = "pipeline" } && { name = "deploy" }';
+  const either = '({ name = "pipeline" } || { name = "absent" }) && { name = "deploy" }';
+
+  test.each([
+    { q: both, place: 'before', pipelines: many, deploys: maxStraddlingCandidates, limit: 2, expected: complete },
+    { q: both, place: 'before', pipelines: maxStraddlingCandidates, deploys: many, limit: 2, expected: complete },
+    { q: both, place: 'after', pipelines: 1, deploys: many, limit: 2, expected: complete },
+    { q: both, place: 'inside', pipelines: many, deploys: many, limit: 2, expected: complete },
+    { q: both, place: 'before', pipelines: many, deploys: many, limit: 2, expected: gap },
+    { q: both, place: 'after', pipelines: many, deploys: many, limit: 2, expected: gap },
+    { q: both, place: 'before', pipelines: many, deploys: many - 1, limit: 1, expected: complete },
+    { q: either, place: 'before', pipelines: many, deploys: many, limit: 2, expected: gap },
+  ] as const)(
+    '$q with $deploys deploys in the range, $pipelines pipelines $place it, and limit $limit returns $expected',
+    async ({ q, place, pipelines, deploys, limit, expected }) => {
+      const spans = [...createSpans('pipeline', place, pipelines), ...createSpans('deploy', 'inside', deploys)];
+      expect(await search(spans, q, limit)).toEqual(expected);
+    },
+  );
+
+  test('is complete if a required spanset is rare, although the other is common everywhere', async () => {
+    const spans = [
+      ...createSpans('pipeline', 'inside', 1),
+      ...createSpans('deploy', 'inside', many),
+      ...createSpans('deploy', 'before', many).slice(1),
+    ];
+    expect(await search(spans, both, 2)).toEqual(complete);
+  });
 });
