@@ -13,20 +13,26 @@ import { SeededRandom } from '../support/seeded-random.ts';
 
 const readers = 5;
 const scansPerReader = 3;
+const minKills = 3;
+/** Concurrent exports share a block. With a block per trace, a page on a busy machine ends after its first trace. */
+const writersPerNode = 16;
+const tracesReadPerWrite = 50;
 
 /** Exports traces through all nodes, and records the IDs of the acknowledged ones. */
 class Writers {
   readonly acked: string[] = [];
   /**
    * Each scan covers all traces so far, so writers with a fixed pace would outrun the readers on a slow machine. The
-   * readers raise this limit with every page.
+   * readers raise this limit as they advance.
    */
   maxTraces = 1_500;
   #stopped = false;
   readonly #running: Promise<void>[];
 
   constructor(clients: readonly QuorateClient[]) {
-    this.#running = clients.map((client, index) => this.#write(client, new SeededRandom(index)));
+    this.#running = clients
+      .flatMap((client) => Array.from({ length: writersPerNode }, () => client))
+      .map((client, index) => this.#write(client, new SeededRandom(index)));
   }
 
   async #write(client: QuorateClient, random: SeededRandom): Promise<void> {
@@ -48,7 +54,7 @@ class Writers {
 async function paginate(
   clients: readonly QuorateClient[],
   random: SeededRandom,
-  onPage: () => void,
+  onPage: (traceCount: number) => void,
 ): Promise<string[]> {
   const traceIds: string[] = [];
   let after: string | null = null;
@@ -62,7 +68,7 @@ async function paginate(
     );
     traceIds.push(...page.traces.map(({ traceId }) => traceId));
     after = page.next;
-    onPage();
+    onPage(page.traces.length);
   } while (after !== null);
   return traceIds;
 }
@@ -75,18 +81,20 @@ test('five paginating clients see no duplicate or missing traces while the leade
   await eventually('traces to search', async () => writers.acked.length > 1_000);
 
   let activeReaders = readers;
+  let kills = 0;
   const scans = Array.from({ length: readers }, async (_, index) => {
     const random = new SeededRandom(100 + index);
-    for (let round = 0; round < scansPerReader; round += 1) {
+    for (let round = 0; round < scansPerReader || kills < minKills; round += 1) {
       const expected = [...writers.acked];
-      const traceIds = await paginate(cluster.clients, random, () => (writers.maxTraces += 1));
+      const traceIds = await paginate(cluster.clients, random, (traceCount) => {
+        writers.maxTraces += traceCount / tracesReadPerWrite;
+      });
       const seen = new Set(traceIds);
       expect(traceIds.length - seen.size, 'duplicate traces').toBe(0);
       expect(expected.filter((traceId) => !seen.has(traceId))).toEqual([]);
     }
     activeReaders -= 1;
   });
-  let kills = 0;
   const killing = (async () => {
     while (activeReaders > 0) {
       const { id } = await cluster.leader();
@@ -99,7 +107,6 @@ test('five paginating clients see no duplicate or missing traces while the leade
   })();
   await Promise.all(scans);
   await killing;
-  expect(kills).toBeGreaterThan(1);
 });
 
 test('spans stored by 0.2.0 are searchable immediately, and are summarized in the background', async () => {
