@@ -108,7 +108,8 @@ export class Bootstrapper {
       this.#setNotReadyReason(
         members.length > 0
           ? `this node's data directory is empty, but ${existingMember.node} already belongs to cluster ${existingMember.clusterId}: waiting for the leader ` +
-              `to re-add this node. If the cluster was restored or recovered, run \`quorate cluster add ${node}\` (see ${getManualPagePath('backup')})`
+              `to re-add this node. If the cluster was restored or recovered, run \`quorate cluster add ${node}\`. ` +
+              `If a majority of the nodes is permanently lost, use \`quorate recover\` (see ${getManualPagePath('backup')})`
           : `waiting to be added to cluster ${existingMember.clusterId}: run \`quorate cluster add ${node}\` against any member`,
       );
       return;
