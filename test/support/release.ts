@@ -20,7 +20,8 @@ export type Release =
   | '1.0.0-rc.1'
   | '5dcdaf9c'
   | '1.0.0'
-  | '1.1.0';
+  | '1.1.0'
+  | '1.2.0';
 
 /** Returns the path of the release's executable, and a function that removes the unpacked files. */
 export function unpackRelease(release: Release): { readonly program: string; readonly remove: () => void } {

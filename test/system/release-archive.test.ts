@@ -18,7 +18,7 @@ import { type Release, unpackRelease } from '../support/release.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { trimLog } from '../support/trim-log.ts';
 
-test.each<Release>(['0.5.0', '0.7.0', '0.9.0', '0.10.0', '1.0.0-rc.1', '5dcdaf9c', '1.0.0', '1.1.0'])(
+test.each<Release>(['0.5.0', '0.7.0', '0.9.0', '0.10.0', '1.0.0-rc.1', '5dcdaf9c', '1.0.0', '1.1.0', '1.2.0'])(
   'an archive written by %s keeps its traces and holds after the upgrade',
   async (release) => {
     const { program, remove } = unpackRelease(release);

@@ -11,7 +11,17 @@ import { createKeywordExport } from '../support/keyword-export.ts';
 import { deriveTraceId, getJson, sendSpans, toNs } from '../support/json-spans.ts';
 import { previewDeletion } from '../api/deletion/deletion-client.ts';
 
-const releases: readonly Release[] = ['0.6.0', '0.7.0', '0.9.0', '0.10.0', '1.0.0-rc.1', '5dcdaf9c', '1.0.0', '1.1.0'];
+const releases: readonly Release[] = [
+  '0.6.0',
+  '0.7.0',
+  '0.9.0',
+  '0.10.0',
+  '1.0.0-rc.1',
+  '5dcdaf9c',
+  '1.0.0',
+  '1.1.0',
+  '1.2.0',
+];
 
 test.each(releases)('a deletion made by %s stays in effect after the upgrade', async (release) => {
   const { program, remove } = unpackRelease(release);

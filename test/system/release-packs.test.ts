@@ -60,6 +60,7 @@ test.each<{ readonly release: Release; readonly tenants: readonly string[] }>([
   { release: '5dcdaf9c', tenants: ['default', 'production'] },
   { release: '1.0.0', tenants: ['default', 'production'] },
   { release: '1.1.0', tenants: ['default', 'production'] },
+  { release: '1.2.0', tenants: ['default', 'production'] },
 ])('reads, verifies and reindexes the spans and log records that $release packed', async ({ release, tenants }) => {
   const { program, remove } = unpackRelease(release);
   onTestFinished(remove);
