@@ -23,6 +23,22 @@ test('allocates short-lived objects in the young generation after the same code 
   expect(growthBytes).toBeLessThan(1 * MiB);
 });
 
+test('stops the young generation from growing to the limit that the launcher sets', () => {
+  const measureYoungBytes = (setup: string): unknown => {
+    const script = `
+      import { getHeapSpaceStatistics } from 'node:v8';
+      import { stopYoungGenerationGrowth } from './src/platform/real/heap-headroom.ts';
+      ${setup}
+      const survivors = [];
+      for (let id = 0; id < 3_000_000; id += 1) survivors[id % 50_000] = { ids: [id] };
+      process.stdout.write(String(getHeapSpaceStatistics().find((space) => space.space_name === 'new_space').space_size));`;
+    const flags = ['--max-semi-space-size=16', '--single-threaded', '--input-type=module'];
+    return JSON.parse(String(execFileSync(process.execPath, [...flags, '--eval', script])));
+  };
+  expect(measureYoungBytes('')).toBeGreaterThan(24 * MiB);
+  expect(measureYoungBytes('stopYoungGenerationGrowth();')).toBeLessThan(12 * MiB);
+});
+
 test.each([
   ['young', 1],
   ['old', 12],

@@ -5,7 +5,7 @@ import { limits } from '../../common/limits.ts';
 import { dayMs } from '../../common/units.ts';
 import { Backoff } from '../../platform/backoff.ts';
 import type { Address } from '../../platform/pipe.ts';
-import { controlHeapHeadroom } from '../../platform/real/heap-headroom.ts';
+import { controlHeapHeadroom, stopYoungGenerationGrowth } from '../../platform/real/heap-headroom.ts';
 import { reloadCredentials } from '../client/credentials.ts';
 import { selectNextNode } from '../client/node-selection.ts';
 import { CommandError } from '../command.ts';
@@ -35,6 +35,7 @@ export async function backUpContinuously(
 ): Promise<never> {
   // With V8's default headroom, the garbage of more than a hundred runs would double the memory of the process.
   controlHeapHeadroom(limits.heapGrowingPercentReading);
+  stopYoungGenerationGrowth();
   const log = createLogger({ id: 'backup', level: 'info' });
   const metrics = createBackupMetrics();
   metrics.interval.set(intervalMs / 1000);
