@@ -28,6 +28,8 @@ const rules = [
   { name: 'baseline', sample: '25%', keep: '30d', tenant: '*' },
 ];
 const labels = Array.from({ length: 200 }, (_, n) => `trace-${n}`);
+/** The records can be archived in another range than the spans. These traces would then count twice, so none is slow. */
+const labelsWithRecords = labels.slice(0, 20);
 const startMs = getFixtureStartMs(10);
 let node: TestNode;
 
@@ -39,12 +41,12 @@ beforeAll(async () => {
     ...(id !== 'root' && { parent: 'root' }),
     service: random.pick(['shop', 'search']),
     startNs: toNs(startMs),
-    endNs: toNs(startMs + (random.fraction() < 0.1 ? 3_000 : 10)),
+    endNs: toNs(startMs + (random.fraction() < 0.1 && !labelsWithRecords.includes(trace) ? 3_000 : 10)),
     values: random.fraction() < 0.05 ? { 'payment.id': trace } : {},
     fields: { status: { code: random.fraction() < 0.1 ? 2 : 0 } },
   });
   const spans = labels.flatMap((trace) => [buildSpan(trace, 'root'), buildSpan(trace, 'child')]);
-  const records = labels.slice(0, 20).map((trace, n) => ({
+  const records = labelsWithRecords.map((trace, n) => ({
     trace,
     span: 'child',
     eventName: 'note',
