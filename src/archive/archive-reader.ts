@@ -9,7 +9,7 @@ import type { TimeRangeNs } from '../query/time/time-range.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { type ArchiveListener, type FileFault, listSkippedFiles } from '../common/archive-faults.ts';
 import type { RemovedFile } from './coverage.ts';
-import { toParquetKey } from './file-name.ts';
+import { toFilterKey, toParquetKey } from './file-name.ts';
 import type { UnadoptedFile } from './take-over/unadopted-files.ts';
 
 /** A file that may contain spans of a trace, and the candidate row groups within it. */
@@ -142,10 +142,15 @@ export interface ArchiveReader {
   close(): Promise<void>;
 }
 
-/** The archive as seen by a node's read path. */
-export interface ReadableArchive {
+export interface FileLists {
   /** Returns all live files, oldest first. Rejects while this node's journal is incomplete. */
   readonly files: () => Promise<readonly ArchivedFile[]>;
+  /** Like `files`, but first waits for the changes that the leader has committed. See `Archive.loadCurrentFiles`. */
+  readonly currentFiles: () => Promise<readonly ArchivedFile[]>;
+}
+
+/** The archive as seen by a node's read path. */
+export interface ReadableArchive extends FileLists {
   /** Returns the time since which every span is in the archive or the log, or 0 if all are. Call `files` first. */
   readonly getCompleteFromMs: () => number;
   /** Returns the files that have expired or were lost, by name. Call `files` first. */
@@ -163,13 +168,16 @@ export interface ReadableArchive {
  * That file is not faulty, and the read must restart with the current files.
  */
 export async function requireStillArchived(
-  archive: Pick<ReadableArchive, 'files'>,
+  archive: FileLists,
   filesAtStart: readonly ArchivedFile[],
   skippedFiles: readonly FileFault[],
 ): Promise<void> {
   if (skippedFiles.length === 0) return;
-  const toKeys = (files: readonly ArchivedFile[]): Set<string> => new Set(files.map(({ name }) => toParquetKey(name)));
-  const removedKeys = toKeys(filesAtStart).difference(toKeys(await archive.files()));
+  const mayBeRemoved = skippedFiles.some(({ problem }) => problem === 'missing');
+  const liveNames = new Set((await (mayBeRemoved ? archive.currentFiles() : archive.files())).map(({ name }) => name));
+  const removedKeys = new Set(
+    filesAtStart.flatMap(({ name }) => (liveNames.has(name) ? [] : [toParquetKey(name), toFilterKey(name)])),
+  );
   if (skippedFiles.some(({ name }) => removedKeys.has(name)))
     throw new QuorateError('unavailable', 'an archive file expired or was rewritten during the read: retry');
 }

@@ -81,6 +81,7 @@ const computeFileTotals = memoizeByJournal((files: readonly ArchivedFile[]) => (
 }));
 
 export class Archive {
+  readonly fileLists = { files: () => this.loadFiles(), currentFiles: () => this.loadCurrentFiles() };
   readonly integrity: ArchiveIntegrity;
   readonly prover: Prover;
   readonly ruleMonitor = new RuleMonitor();
@@ -102,7 +103,7 @@ export class Archive {
     this.#settings = options?.settings ?? null;
     this.#pollSleeper = new Sleeper(node.context.platform.clock);
     const { reader = null, worker = null } = options ?? {};
-    this.prover = new Prover(node, () => this.loadFiles(), reader);
+    this.prover = new Prover(node, this.fileLists, reader);
     this.#reader = reader;
     this.indexUpdater = new IndexUpdater(node, reader, () => this.loadFiles());
     this.#holdGuard = new HoldGuard(node, reader);
@@ -142,6 +143,16 @@ export class Archive {
     const archive = getArchiveState(this.#node.requireGroup().metadata.current, log.clusterId);
     if (archive !== null) await archiveJournal.loadThrough(archive);
     return archive === null ? [] : this.files;
+  }
+
+  /**
+   * Like `loadFiles`, but first catches up with the leader. The leader deletes a file as soon as its expiry or rewrite
+   * is committed, so a lagging node still lists it. If the node cannot catch up, it returns its own list.
+   */
+  async loadCurrentFiles(): Promise<readonly ArchivedFile[]> {
+    const { replica } = this.#node.requireGroup();
+    await replica.linearize().catch(() => undefined);
+    return this.loadFiles();
   }
 
   /** Lists the live files that have rows in a range of start times, for outside query engines. */

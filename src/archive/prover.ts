@@ -2,13 +2,14 @@
  * Creates inclusion proofs for archived traces, and the checkpoints against which an auditor verifies them
  * (docs/holds.md).
  */
+import { listSkippedFiles } from '../common/archive-faults.ts';
 import { QuorateError } from '../common/errors.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { asIndex } from '../raft/types.ts';
 import { getClusterEpoch } from '../store/epoch.ts';
-import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { findArchiveSettings } from '../store/log/archive-journal.ts';
 import { getArchiveState } from '../store/log/log-metadata.ts';
+import { type FileLists, requireStillArchived } from './archive-reader.ts';
 import { formatCheckpoint } from './proofs/checkpoint.ts';
 import { buildProof, type DigestedJournal, type ProofResult, type ProofReader } from './proofs/build-proof.ts';
 import { computeChainHash, DigestChain } from './proofs/digest-chain.ts';
@@ -24,20 +25,20 @@ const noProof: ProofResult = {
 
 export class Prover {
   readonly #node: RaftNode;
-  readonly #loadFiles: () => Promise<readonly ArchivedFile[]>;
+  readonly #fileLists: FileLists;
   readonly #reader: ProofReader | null;
   readonly #digests = new DigestChain();
 
   /** `reader` is null without --archive. */
-  constructor(node: RaftNode, loadFiles: () => Promise<readonly ArchivedFile[]>, reader: ProofReader | null) {
+  constructor(node: RaftNode, fileLists: FileLists, reader: ProofReader | null) {
     this.#node = node;
-    this.#loadFiles = loadFiles;
+    this.#fileLists = fileLists;
     this.#reader = reader;
   }
 
   /** Returns a checkpoint as one line of text. Rejects with `not-found` if no file has a Merkle tree. */
   async createCheckpoint(): Promise<string> {
-    const files = await this.#loadFiles();
+    const files = await this.#fileLists.files();
     if (!files.some(hasTree))
       throw new QuorateError(
         'not-found',
@@ -55,10 +56,16 @@ export class Prover {
 
   /** The caller must ensure that the trace has not been deleted. */
   async prove(traceId: Uint8Array, tenant: string): Promise<ProofResult & { readonly provableFromMs: number | null }> {
-    const files = await this.#loadFiles();
+    const files = await this.#fileLists.files();
     const journal = await this.#loadJournal();
-    const result =
-      this.#reader === null ? noProof : await buildProof(traceId, { files, journal, reader: this.#reader }, tenant);
+    if (this.#reader === null) return { ...noProof, provableFromMs: this.#provableFromMs };
+    const result = await buildProof(traceId, { files, journal, reader: this.#reader }, tenant).catch(
+      async (error: unknown) => {
+        await requireStillArchived(this.#fileLists, files, listSkippedFiles(error));
+        throw error;
+      },
+    );
+    await requireStillArchived(this.#fileLists, files, result.skippedFiles);
     return { ...result, provableFromMs: this.#provableFromMs };
   }
 

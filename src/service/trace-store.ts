@@ -194,7 +194,7 @@ export class TraceStore {
     const { archiveJournal } = node.context;
     const pendingFiles = new PendingFiles(node, archive?.worker.control ?? null);
     const catalog = {
-      files: () => this.archive.loadFiles(),
+      ...this.archive.fileLists,
       getCompleteFromMs: () => this.archive.completeFromMs,
       getRemovedFiles: () => mapRemovedFiles(archiveJournal.entries),
       getLostFiles: () => listLostFiles(archiveJournal.entries),

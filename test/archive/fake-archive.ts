@@ -59,6 +59,7 @@ export class FakeArchive implements ArchiveReader, ReadableArchive {
   }
 
   readonly files = async (): Promise<readonly ArchivedFile[]> => this.archivedFiles;
+  currentFiles = (): Promise<readonly ArchivedFile[]> => this.files();
 
   readonly getCompleteFromMs = (): number => 0;
   readonly removedFiles = new Map<string, RemovedFile>();

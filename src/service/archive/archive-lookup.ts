@@ -105,7 +105,7 @@ export const missingArchiveReader: TraceReader = {
 };
 
 export interface ArchiveLookupDeps {
-  readonly archive: Pick<ReadableArchive, 'files' | 'getRemovedFiles' | 'getUnadoptableFiles' | 'listPendingFiles'> & {
+  readonly archive: Omit<ReadableArchive, 'getCompleteFromMs' | 'getLostFiles' | 'reader'> & {
     readonly reader: TraceReader;
   };
   readonly clock: Clock;
@@ -174,6 +174,7 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
     const removedFiles = archive.getRemovedFiles();
     if (files.length === 0 && removedFiles.size === 0)
       return { ...page, gaps: [...page.gaps, ...(await findUnadoptedGaps(page.trace, lookup, archive))] };
+    const confirmFaults = (faults: readonly FileFault[]): Promise<void> => requireStillArchived(archive, files, faults);
     const candidateFiles = selectCandidateFiles(files, page, lookup);
     uncheckedFiles = candidateFiles;
     const otherNames: string[] = [];
@@ -202,7 +203,7 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
         ...page,
         gaps: [
           ...gaps,
-          ...findReadGaps(page.trace, { traceLocations, skipped: [], lookup }),
+          ...(await findReadGaps(page.trace, { traceLocations, skipped: [], lookup, confirmFaults })),
           ...(await findUnadoptedGaps(page.trace, lookup, archive)),
         ],
       };
@@ -214,8 +215,11 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
     const archivePage = await withArchiveTimeout(
       readPage(lookup, locations, cursorFiles, { archive, clock, executor }),
       clock,
-    );
-    await requireStillArchived(archive, files, archivePage.skipped);
+    ).catch(async (error: unknown) => {
+      await confirmFaults(listSkippedFiles(error));
+      throw error;
+    });
+    await confirmFaults(archivePage.skipped);
     if (archivePage.slices.length > 0 && locations.some(({ file }) => mayHaveLaterSpans(file, page, lookup)))
       throw new SnapshotExpiredError();
     const slices = [...archivePage.slices, ...(archivePage.next === null ? [page.trace ?? []].flat() : [])];
@@ -235,7 +239,7 @@ export async function addArchivedSpans<Page extends TraceLookupPage>(
       isArchived: archivePage.slices.length > 0,
       gaps: [
         ...gaps,
-        ...findReadGaps(pageTrace, { traceLocations, skipped: archivePage.skipped, lookup }),
+        ...(await findReadGaps(pageTrace, { traceLocations, skipped: archivePage.skipped, lookup, confirmFaults })),
         ...(await findUnadoptedGaps(pageTrace, lookup, archive)),
       ],
       release: () => {
@@ -318,13 +322,15 @@ interface MissingSpanInputs {
   /** Files that contain the trace according to the archive trace index, but could not be read. */
   readonly skipped: readonly FileFault[];
   readonly lookup: ArchiveLookupRequest;
+  /** Rejects if one of the files has left the archive. */
+  readonly confirmFaults: (faults: readonly FileFault[]) => Promise<void>;
 }
 
-/** Throws instead of returning gaps if `trace` is null, because "not found" might then be wrong. */
-function findReadGaps(
+/** Rejects instead of returning gaps if `trace` is null, because "not found" might then be wrong. */
+async function findReadGaps(
   trace: Uint8Array | null,
-  { traceLocations: { uncheckedFiles, error }, skipped, lookup }: MissingSpanInputs,
-): readonly Gap[] {
+  { traceLocations: { uncheckedFiles, error }, skipped, lookup, confirmFaults }: MissingSpanInputs,
+): Promise<readonly Gap[]> {
   const relevantFiles = selectFilesWithPossibleSpans(trace, uncheckedFiles, lookup);
   if (error !== null && relevantFiles.length > 0 && error.faults.length === 0) {
     if (trace === null) throw error;
@@ -332,6 +338,7 @@ function findReadGaps(
   }
   const relevantFileNames = new Set(relevantFiles.map(({ name }) => toParquetKey(name)));
   const indexFaults = (error?.faults ?? []).filter(({ name }) => relevantFileNames.has(name));
+  await confirmFaults(indexFaults);
   const faults = deduplicateFaults([...skipped, ...indexFaults]);
   if (faults.length === 0) return [];
   if (trace === null) throw new ArchiveFileError(faults);

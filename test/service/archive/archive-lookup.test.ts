@@ -1,7 +1,7 @@
 /**
  * Lookups of traces that have partly or entirely expired from the log, and are completed from the archive.
  */
-import { beforeEach, expect, test, vi } from 'vitest';
+import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { ArchiveFileError } from '../../../src/common/archive-faults.ts';
 import { UnindexedFilesError } from '../../../src/archive/archive-reader.ts';
 import { hasGap } from '../../../src/common/gaps.ts';
@@ -368,6 +368,32 @@ test('does not report a file that is rewritten during a lookup as corrupt', asyn
   const fileListings = [archive.archivedFiles, archive.archivedFiles.filter(({ name }) => name !== '10')];
   Object.assign(archive, { files: async () => fileListings.shift() });
   await expect(lookUp({ trace: null })).rejects.toMatchObject({ code: 'unavailable', details: {} });
+});
+
+describe.each([
+  ['is read', 'readTrace', null],
+  ['is read for a later page', 'readTrace', { origin: 'from-the-archive', index: asIndex(1) }],
+  ['is indexed', 'locateTrace', null],
+] as const)('a file that is missing when it %s', (_, step, after) => {
+  const fault = { name: 'spans/10.parquet', problem: 'missing', reason: '' } as const;
+
+  beforeEach(() => {
+    archive = createArchive(encodeSpan('one'), encodeSpan('two'));
+    const [, file = expect.fail('no file')] = archive.archivedFiles;
+    const error = new ArchiveFileError([fault]);
+    archive.locateTrace = async () => [{ file, groups: [0] }];
+    archive[step] = (): Promise<never> =>
+      Promise.reject(step === 'readTrace' ? error : new UnindexedFilesError(error, [], [file]));
+  });
+
+  test('is reported if the leader still lists it', async () => {
+    await expect(lookUp({ trace: null, after })).rejects.toMatchObject({ details: { skippedFiles: [fault] } });
+  });
+
+  test('causes a retry if only this node still lists it', async () => {
+    archive.currentFiles = async () => archive.archivedFiles.slice(0, 1);
+    await expect(lookUp({ trace: null, after })).rejects.toThrow('expired or was rewritten during the read');
+  });
 });
 
 test.each([
