@@ -1,6 +1,6 @@
 # `make test-changed` checks an edit, `.ci/run` a change, and `make test-all` a release. `make help` lists all targets.
-# The build tools and Node.js itself come from node_modules, which npm on Node.js 20 or later can install.
-# On macOS, Node.js 24 must be on the PATH.
+# The build tools and Node.js itself come from node_modules, which npm on Node.js 26 or later can install.
+# On macOS, Node.js 26 must be on the PATH.
 SHELL := /bin/bash
 export PATH := $(CURDIR)/node_modules/.bin:$(PATH)
 .DEFAULT_GOAL := help
@@ -15,7 +15,7 @@ install: node_modules/.package-lock.json ui/dist/index.html $(manual) $(wasm) ##
 
 # npm writes this file last, so it is older than package-lock.json exactly when something has to be installed.
 node_modules/.package-lock.json: package-lock.json
-	@command -v npm >/dev/null || { echo 'npm is missing: install Node.js 20 or later first.' >&2; exit 1; }
+	@command -v npm >/dev/null || { echo 'npm is missing: install Node.js 26 or later first.' >&2; exit 1; }
 	@echo 'installing the dependencies'
 # Errors go to stderr. On stdout, npm only announces `prepare`, which does nothing under make.
 	@BUILT_BY_MAKE=yes npm ci --no-audit --no-fund --no-update-notifier --loglevel=error >/dev/null

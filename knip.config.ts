@@ -64,15 +64,10 @@ const config: KnipConfig = {
   // Provides the Node.js binary (bin/pinned-node).
   ignoreDependencies: ['pinned-node'],
   ignoreBinaries: [
-    'diff',
-    'docker-compose',
     'dpkg-deb',
     'etcd',
     'fallocate',
-    'kubectl',
     'promtool',
-    'make',
-    'mkfifo',
     'mount',
     'nats-server',
     'nsenter',

@@ -48,12 +48,17 @@ export default defineConfig({
     'typescript/ban-ts-comment': 'error',
     // Branded numbers and strings are created by assertion, in the one file that declares them.
     'typescript/no-unsafe-type-assertion': 'off',
+    'typescript/no-unsafe-class-instance-assignment': 'off',
+    // These reject `return value satisfies never`, `void (await task)` and an early `return` of a void call. The
+    // compiler's `noImplicitReturns` finds missing return values.
+    'typescript/no-unsafe-never': 'off',
+    'typescript/no-meaningless-void-operator': 'off',
+    'typescript/consistent-return': 'off',
     'typescript/restrict-plus-operands': 'error',
     'typescript/use-unknown-in-catch-callback-variable': 'error',
 
-    // Spreading IDs and hex strings into characters is safe, and `fc.property` is clearer than a bare `property`.
+    // Spreading IDs and hex strings into characters is safe.
     'typescript/no-misused-spread': 'off',
-    'import/no-named-as-default-member': 'off',
     'unicorn/consistent-function-scoping': 'off',
     'no-control-regex': 'off',
     'no-new': 'off',

@@ -6,8 +6,8 @@
 import { ROOT_CONTEXT, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
 import type { Attributes, Context, Span } from '@opentelemetry/api';
 import { resourceFromAttributes } from '@opentelemetry/resources';
-import { BasicTracerProvider, BatchSpanProcessor } from '@opentelemetry/sdk-trace-base';
-import type { SpanExporter } from '@opentelemetry/sdk-trace-base';
+import { TracerProvider, BatchSpanProcessor } from '@opentelemetry/sdk-trace';
+import type { SpanExporter } from '@opentelemetry/sdk-trace';
 
 export const services = ['frontend', 'cart', 'checkout', 'payment', 'shipping'] as const;
 export type Service = (typeof services)[number];
@@ -32,12 +32,12 @@ interface SpanSpec {
 const products = ['espresso machine', 'milk jug', 'grinder', 'cups', 'scale'];
 
 export class Shop {
-  readonly #providers: Record<Service, BasicTracerProvider>;
+  readonly #providers: Record<Service, TracerProvider>;
   #orderCount = 0;
 
   constructor(getExporter: (service: Service) => SpanExporter) {
-    const createProvider = (service: Service): BasicTracerProvider =>
-      new BasicTracerProvider({
+    const createProvider = (service: Service): TracerProvider =>
+      new TracerProvider({
         resource: resourceFromAttributes({
           'service.name': service,
           'service.version': '1.4.2',
@@ -45,7 +45,7 @@ export class Shop {
           'deployment.environment.name': 'demo',
         }),
         spanProcessors: [
-          new BatchSpanProcessor(getExporter(service), { scheduledDelayMillis: 40, maxExportBatchSize: 128 }),
+          new BatchSpanProcessor({ exporter: getExporter(service), scheduledDelayMillis: 40, maxExportBatchSize: 128 }),
         ],
       });
     this.#providers = {

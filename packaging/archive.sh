@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # archive.sh PACKAGE.tgz amd64|arm64 OUT: builds OUT/quorate-VERSION-linux-ARCH, which is the npm package with its own
-# Node.js and DuckDB. The result needs only glibc and libstdc++. This script runs on any architecture.
+# Node.js and DuckDB. The result needs only glibc, libstdc++ and libatomic. This script runs on any architecture.
 set -euo pipefail
 package=$1 arch=$2 out=$3
 case $arch in

@@ -45,7 +45,7 @@ Maintainer: The Quorate developers <quorate@example.org>
 Section: database
 Priority: optional
 Installed-Size: $(du -sk "$root" | cut -f1)
-Depends: libc6 (>= 2.28), libstdc++6 (>= 8), passwd
+Depends: libc6 (>= 2.28), libstdc++6 (>= 8), libatomic1, passwd
 Description: consistent trace store for OpenTelemetry, replicated with Raft
  Three to five nodes commit every export through Raft before acknowledging it.
  Traces can be searched in a web UI, or with Jaeger, Tempo and Zipkin clients.

@@ -23,6 +23,8 @@ if [ "${1:-}" = image ]; then
   mkdir "$out/image"
   mv "$out/$name-linux-$arch" "$out/image/quorate"
   cp packaging/quorate-without-shell "$out/image/quorate/bin/quorate"
+  # Node.js needs libatomic, which the base image lacks. This machine has it, because it runs the same Node.js.
+  cp "$(ldd "$out/image/quorate/lib/node" | awk '$1 == "libatomic.so.1" { print $3 }')" "$out/image/libatomic.so.1"
   exit
 fi
 

@@ -3,9 +3,9 @@
  * Node.js could not even parse. This file must therefore have no static imports.
  */
 const [major = ''] = process.versions.node.split('.');
-if (Number(major) < 24) {
+if (Number(major) < 26) {
   process.stderr.write(
-    `Quorate requires Node.js 24 or later, found ${process.versions.node}: upgrade Node.js, or use the Quorate release archive, which bundles it\n`,
+    `Quorate requires Node.js 26 or later, found ${process.versions.node}: upgrade Node.js, or use the Quorate release archive, which bundles it\n`,
   );
   process.exit(1);
 }

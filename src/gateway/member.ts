@@ -415,9 +415,10 @@ export class Member {
       ...certificate,
       ...(lookup && { lookup }),
     };
-    // Disable undici's timeouts, because the gateway enforces its own.
+    // Disable undici's timeouts, because the gateway enforces its own. The pool sizes limit concurrent requests only
+    // with HTTP/1.1.
     const createPool = (connections: number): Pool =>
-      new Pool(this.url, { connections, headersTimeout: 0, bodyTimeout: 0, connect: connectOptions });
+      new Pool(this.url, { connections, allowH2: false, headersTimeout: 0, bodyTimeout: 0, connect: connectOptions });
     return {
       requests: createPool(limits.memberConnectionsMax),
       streams: createPool(limits.memberStreamsMax),

@@ -51,6 +51,7 @@ export class SignalProxy {
 
   constructor(targets: SignalTargets, { storesLogs = false, lookup }: SignalProxyOptions = {}) {
     this.#httpAgent = new Agent({
+      allowH2: false,
       headersTimeout: limits.requestTimeoutMs,
       connect: { timeout: limits.connectTimeoutMs, ...(lookup && { lookup }) },
     });

@@ -115,7 +115,7 @@ export class BucketStore implements ObjectStore {
   }
 
   async putBytes(key: string, bytes: Uint8Array): Promise<void> {
-    await this.#upload(key, new Blob([bytes]), describeBytes(bytes));
+    await this.#upload(key, toBlob(bytes), describeBytes(bytes));
   }
 
   /**
@@ -168,7 +168,7 @@ export class BucketStore implements ObjectStore {
         : await this.#createUploadHeaders(content);
     const response = await this.#send(key, {
       method: 'PUT',
-      body: new Blob([bytes]),
+      body: toBlob(bytes),
       headers: { ...uploadHeaders, ...createConditionHeader(dialect, token) },
       signal: AbortSignal.timeout(uploadTimeoutMs),
       allowedStatuses: [404, 409, 412, 501],
@@ -402,3 +402,6 @@ export class BucketStore implements ObjectStore {
     return this.#client.send(key === '' ? '' : this.#prefix + key, request);
   }
 }
+
+/** The type of `Blob` excludes shared memory, which never holds the contents of an object. */
+const toBlob = (bytes: Uint8Array): Blob => new Blob([bytes as Uint8Array<ArrayBuffer>]);

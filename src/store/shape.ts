@@ -96,7 +96,7 @@ type Variants<Tag extends string, Schema extends Kinds, Common extends Readers> 
  * Reads a discriminated union. The field `tag` selects the variant, and every variant starts with the fields in
  * `common`.
  */
-export function variants<Tag extends string, Schema extends Kinds, Common extends Readers = Record<never, never>>(
+export function variants<Tag extends string, Schema extends Kinds, Common extends Readers = {}>(
   tag: Tag,
   kinds: Schema,
   common = {} as Common,

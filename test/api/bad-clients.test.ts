@@ -449,7 +449,7 @@ async function rawRequest(...parts: (string | Buffer)[]): Promise<string> {
 
 async function receiveAll(socket: Socket): Promise<string> {
   const received: Buffer[] = [];
-  socket.on('data', (chunk) => received.push(chunk));
+  socket.on('data', (chunk: Buffer) => received.push(chunk));
   socket.on('error', () => undefined);
   await once(socket, 'close');
   return Buffer.concat(received).toString('latin1');

@@ -3,7 +3,7 @@
  * change how long a trace is kept. Every writer must read the same adjacent blocks, however far the log has been
  * trimmed (rule J1 in docs/protocol.md). Keeping those blocks must not delay expiry indefinitely.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { readAdjacentBlocks } from '../../src/archive/adjacent-blocks.ts';
 import { createVoterConfiguration } from '../../src/raft/configuration.ts';
@@ -118,9 +118,9 @@ test('a writer reads the same adjacent blocks regardless of how far the log has 
   const gap = fc.integer({ min: -1_500, max: 1_500 });
   const gaps = fc.array(fc.oneof(gap, fc.constantFrom(0, -1, 2_000, -2_000, 9_000)), { minLength: 4, maxLength: 24 });
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       gaps,
-      fc.infiniteStream(fc.integer({ min: 0, max: 3 })),
+      fc.iterator(fc.integer({ min: 0, max: 3 }), { minLength: Infinity }),
       fc.integer({ min: 1, max: 6 }),
       async (gapsMs, draws, windowEntries) => {
         const draw = (): number => Number(draws.next().value);

@@ -3,7 +3,7 @@
  * watermark: the log index through which deletions have been purged. In a purge's progress, `files` have been
  * rewritten, `left` are still to be checked, and `sinceMs` is the time of completion.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   type ArchivePurgeProgress,
@@ -98,7 +98,7 @@ function scanPurgeProgress(entries: readonly JournalEntry[], deletionIndex: numb
   return { files, left, sinceMs: left > 0 ? null : (completion?.atMs ?? null) };
 }
 
-test('the progress of every deletion matches a scan of the journal', () => {
+test('the progress of every deletion matches a scan of the journal', async () => {
   const names = fc.subarray(['a', 'b', 'c']);
   const watermark = fc.nat(25);
   const step = fc.record({
@@ -108,7 +108,7 @@ test('the progress of every deletion matches a scan of the journal', () => {
     cleanTo: watermark,
     fileCleanTo: watermark,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 10 }), (steps) => {
       const entries = steps.map(({ isPurge, removed, added, cleanTo, fileCleanTo }, n) => {
         const files = added.map((name) => createFile(name, n, fileCleanTo));

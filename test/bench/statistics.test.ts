@@ -1,5 +1,5 @@
 /** Tests percentiles and round statistics with examples and a property test. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { summarizeLatency, percentile, summarizeRatios, summarizeRounds } from '../../bench/harness/statistics.ts';
 
@@ -31,8 +31,8 @@ test('pairs ratios by round, and skips rounds that one side lacks', () => {
   expect(summarizeRatios([2, 8], [1]).rounds).toBe(1);
 });
 
-test('keeps percentiles and medians within their bounds for arbitrary samples', () => {
-  fc.assert(
+test('keeps percentiles and medians within their bounds for arbitrary samples', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.double({ noNaN: true, min: 0, max: 1e6 }), { minLength: 1 }),
       fc.double({ min: 0, max: 1, noNaN: true }),

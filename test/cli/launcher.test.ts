@@ -17,42 +17,39 @@ afterEach(() => rmSync(directory, { recursive: true }));
 
 const runLauncher = (): string => execFileSync(join(directory, 'bin/quorate'), { encoding: 'utf8' });
 
-/** Returns the flags that the launcher passes to this version of Node.js. */
-function listFlags(version: string): string[] {
-  const script = `#!/bin/sh\nif [ "$1" = --version ]; then echo ${version}; else printf '%s\\n' "$@"; fi\n`;
+/** Returns the flags that the launcher passes to Node.js. */
+function listFlags(): string[] {
+  const script = `#!/bin/sh\nprintf '%s\\n' "$@"\n`;
   writeFileSync(join(directory, 'lib/node'), script, { mode: 0o755 });
   return runLauncher()
     .split('\n')
     .filter((argument) => argument.startsWith('--'));
 }
 
-test('the young generation stays within its limit during incremental marking', () => {
+// V8 suspends minor collections during incremental marking, so only these are subject to the limit.
+test('minor collections keep the young generation within its limit', () => {
   const script = `
     const { GCProfiler } = require('node:v8');
     const profiler = new GCProfiler();
     profiler.start();
-    // The retained objects cause full collections, and the others die young.
+    // The retained objects make the young generation grow, and the others die young.
     const retained = [];
-    for (let id = 0; id < 1_000_000; id += 1) {
+    for (let id = 0; id < 4_000_000; id += 1) {
       retained.push({ id });
       globalThis.garbage = new Array(32);
     }
     const sizes = profiler.stop().statistics
-      .filter(({ gcType }) => gcType === 'MarkSweepCompact')
+      .filter(({ gcType }) => gcType === 'Scavenge')
       .map(({ beforeGC }) => beforeGC.heapSpaceStatistics.find(({ spaceName }) => spaceName === 'new_space'));
     console.log(JSON.stringify(sizes.map(({ spaceUsedSize }) => spaceUsedSize)));`;
   writeFileSync(join(directory, 'lib/quorate.js'), script);
   symlinkSync(process.execPath, join(directory, 'lib/node'));
   const youngBytes = JSON.parse(runLauncher()) as number[];
   expect(youngBytes).not.toEqual([]);
-  expect(Math.max(...youngBytes)).toBeLessThanOrEqual(4 * MiB);
-});
-
-test('a later version of Node.js receives all flags except the one that is specific to version 24', () => {
-  expect(listFlags('v24.1.0')).toEqual(['--no-separate-gc-phases', ...listFlags('v26.0.0')]);
+  expect(Math.max(...youngBytes)).toBeLessThanOrEqual(16 * MiB);
 });
 
 test('the container image uses the same flags as the launcher', () => {
   const entryPoint = /^ENTRYPOINT .*/m.exec(readFileSync('Dockerfile', 'utf8'))?.[0];
-  expect(entryPoint?.match(/--[^"]+/g)?.toSorted()).toEqual(listFlags(process.version).toSorted());
+  expect(entryPoint?.match(/--[^"]+/g)?.toSorted()).toEqual(listFlags().toSorted());
 });

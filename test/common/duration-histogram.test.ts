@@ -1,5 +1,5 @@
 /** Compares the bucketed duration histogram with the exact durations. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   getBucketUpperBoundNs,
@@ -28,9 +28,9 @@ test('the median of a single duration is exact, and an empty histogram has none'
   expect(computeQuantileNs(createHistogram([]), 0.5)).toBeNull();
 });
 
-test('a quantile is never too low, and at most 6.25% too high', () => {
+test('a quantile is never too low, and at most 6.25% too high', async () => {
   const duration = fc.oneof(fc.nat(100), fc.nat(), fc.integer({ min: 1, max: 2 ** 52 }));
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(duration, { minLength: 1, maxLength: 40 }),
       fc.integer({ min: 1, max: 100 }),
@@ -46,8 +46,8 @@ test('a quantile is never too low, and at most 6.25% too high', () => {
   );
 });
 
-test('a duration falls in the first bucket whose upper bound is not below it', () => {
-  fc.assert(
+test('a duration falls in the first bucket whose upper bound is not below it', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 2, max: 2 ** 52 }), (ns) => {
       const bucket = toFineBucket(ns);
       expect(getBucketUpperBoundNs(bucket)).toBeGreaterThanOrEqual(ns);

@@ -1,5 +1,5 @@
 /** The JSON configuration parser, whose errors give the line and suggest a fix. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { readJson } from '../../src/config/json-text.ts';
 
@@ -29,8 +29,8 @@ test('accepts comments and trailing commas', () => {
   expect({ value, line: findLine('b') }).toEqual({ value: { a: [1, '//', 2], b: 7 }, line: 6 });
 });
 
-test('parses any valid JSON object or array, and finds the line of each value', () => {
-  fc.assert(
+test('parses any valid JSON object or array, and finds the line of each value', async () => {
+  await fc.assert(
     fc.property(fc.oneof(fc.dictionary(fc.string(), fc.jsonValue()), fc.array(fc.jsonValue())), (value) => {
       expect(readJson(JSON.stringify(value, null, 2)).value).toEqual(JSON.parse(JSON.stringify(value)));
     }),

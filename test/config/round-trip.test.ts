@@ -1,5 +1,5 @@
 /** For every setting of every command, a value is either read as it was meant or reported with its location. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { backupSettings } from '../../src/cli/commands/data/backup.ts';
 import { recoverSettings } from '../../src/cli/commands/data/recover.ts';
@@ -77,8 +77,8 @@ describe.for(settings)('--$name $setting.placeholder', ({ name, setting }) => {
   const pair = fc.shuffledSubarray(samples, { minLength: 2, maxLength: 2 });
   const value = kind === 'list' ? pair.map((items) => items.join()) : fc.constantFrom(...samples);
 
-  test('a value survives every source and style of quoting, without a warning', () => {
-    fc.assert(
+  test('a value survives every source and style of quoting, without a warning', async () => {
+    await fc.assert(
       fc.property(source, value, quotes, (from, text, [open, close]) => {
         expect(read(name, setting, from, [open + text + close])).toEqual({ value: parse(text), reports: [] });
       }),
@@ -102,9 +102,9 @@ describe.for(settings)('--$name $setting.placeholder', ({ name, setting }) => {
   // finished entry.
   if (/^DIR.*,\.{3}$/.test(placeholder) || name === 'writes') return;
 
-  test('separators and punctuation are understood or reported', () => {
+  test('separators and punctuation are understood or reported', async () => {
     const punctuation = fc.string({ unit: fc.constantFrom(' ', '#', '"', "'", ',', '=', 'a', '\n'), maxLength: 8 });
-    fc.assert(
+    await fc.assert(
       fc.property(source, pair, kind === 'text' ? punctuation : separator, (from, items, between) => {
         const result = read(name, setting, from, [items.join(between)]);
         if (result.reports.length > 0) return;

@@ -49,6 +49,7 @@ export function buildImage(): string {
 const releaseDockerfile = `FROM ${baseImage}
 COPY node package.json LICENSE /opt/quorate/
 COPY lib /opt/quorate/lib
+COPY --from=quorate /usr/lib/libatomic.so.1 /usr/lib/
 COPY --chown=65532:65532 data /data
 USER 65532:65532
 ENV QUORATE_DATA=/data QUORATE_HTTP=0.0.0.0:4318 QUORATE_GRPC=0.0.0.0:4317
@@ -58,7 +59,7 @@ CMD ["start"]
 `;
 
 /**
- * Builds an image of a released version, and returns its name. Call `buildImage` first, which creates the base image.
+ * Builds an image of a released version, and returns its name. Call `buildImage` first, for the base image and libatomic.
  */
 export function buildReleaseImage(release: Release): string {
   const image = `quorate-test:${release}`;

@@ -1,6 +1,6 @@
 /** The demo's verification must be able to fail: it has to report missing, duplicate and unexpected spans. */
 import type { SpanContext } from '@opentelemetry/api';
-import { InMemorySpanExporter } from '@opentelemetry/sdk-trace-base';
+import { InMemorySpanExporter } from '@opentelemetry/sdk-trace';
 import { expect, test } from 'vitest';
 import type { Ack } from '../../demo/failover-exporter.ts';
 import { Ledger } from '../../demo/ledger.ts';

@@ -2,7 +2,7 @@
  * Tests the linearizability checker, which models a trace as a grow-only set: an export adds a span, and a read returns
  * the set. Each span is one letter here, so `read('ab', 8, 9)` returns spans a and b, and lasts from time 8 to 9.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { assertLinearizable, checkHistory, HistoryRecorder } from '../support/history.ts';
 import type { AddOutcome, History, HistoryOperation, ReadConsistency } from '../support/history.ts';
@@ -140,9 +140,9 @@ const smallHistory: fc.Arbitrary<History> = fc.boolean().chain((hasRandomReads) 
 });
 
 describe('linearizability checker compared with brute force', () => {
-  it('agrees on small random histories, both valid and invalid', () => {
+  it('agrees on small random histories, both valid and invalid', async () => {
     const verdictCounts = { legal: 0, illegal: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(smallHistory, (history) => {
         const expected = isLinearizableByBruteForce(history);
         verdictCounts[expected ? 'legal' : 'illegal'] += 1;

@@ -28,7 +28,6 @@ interface Alert<Status> {
   readonly status: Status;
 }
 
-// oxlint-disable-next-line vitest/require-awaited-expect-poll -- The callers await it.
 const poll = <Value>(read: () => Value) => expect.poll(read, { timeout: hangTimeoutMs, interval: 250 });
 
 const traces = ['first', 'second', 'third', 'silenced', 'audible'];

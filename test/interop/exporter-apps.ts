@@ -23,12 +23,12 @@ import { OTLPTraceExporter as Grpc } from '@opentelemetry/exporter-trace-otlp-gr
 import { OTLPTraceExporter as Json } from '@opentelemetry/exporter-trace-otlp-http';
 import { OTLPTraceExporter as Protobuf } from '@opentelemetry/exporter-trace-otlp-proto';
 import { resourceFromAttributes } from '@opentelemetry/resources';
-import { BasicTracerProvider, BatchSpanProcessor } from '@opentelemetry/sdk-trace-base';
+import { TracerProvider, BatchSpanProcessor } from '@opentelemetry/sdk-trace';
 const { START, SPANS, BURST, OTEL_SERVICE_NAME, OTEL_EXPORTER_OTLP_TRACES_PROTOCOL: protocol } = process.env;
 const Exporter = protocol === 'grpc' ? Grpc : protocol === 'http/json' ? Json : Protobuf;
-const provider = new BasicTracerProvider({
+const provider = new TracerProvider({
   resource: resourceFromAttributes({ 'service.name': OTEL_SERVICE_NAME }),
-  spanProcessors: [new BatchSpanProcessor(new Exporter())],
+  spanProcessors: [new BatchSpanProcessor({ exporter: new Exporter() })],
 });
 const tracer = provider.getTracer('app');
 for (let second = 0; second < Number(SPANS); second += 1) {

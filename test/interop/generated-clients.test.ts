@@ -75,7 +75,7 @@ print(api.search_traces().traces[0].start_ns, int(histogram.from_ms), histogram.
   {
     generator: 'typescript-fetch',
     file: 'probe.ts',
-    command: 'tsc --strict --module node20 --outDir out probe.ts && node out/probe.js',
+    command: 'tsc --strict --module nodenext --outDir out probe.ts && node out/probe.js',
     program: `import { Configuration, TracesApi } from './index';
 declare const process: { env: Record<string, string> };
 const api = new TracesApi(new Configuration({ basePath: process.env.URL }));

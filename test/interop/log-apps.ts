@@ -20,12 +20,12 @@ import { OTLPTraceExporter as GrpcSpans } from '@opentelemetry/exporter-trace-ot
 import { OTLPTraceExporter as HttpSpans } from '@opentelemetry/exporter-trace-otlp-http';
 import { resourceFromAttributes } from '@opentelemetry/resources';
 import { BatchLogRecordProcessor, LoggerProvider } from '@opentelemetry/sdk-logs';
-import { BasicTracerProvider, BatchSpanProcessor } from '@opentelemetry/sdk-trace-base';
+import { TracerProvider, BatchSpanProcessor } from '@opentelemetry/sdk-trace';
 const { OTEL_SERVICE_NAME, OTEL_EXPORTER_OTLP_PROTOCOL: protocol } = process.env;
 const resource = resourceFromAttributes({ 'service.name': OTEL_SERVICE_NAME });
 const spanExporter = new (protocol === 'grpc' ? GrpcSpans : HttpSpans)();
 const exporter = new (protocol === 'grpc' ? Grpc : protocol === 'http/json' ? Json : Protobuf)();
-const tracing = new BasicTracerProvider({ resource, spanProcessors: [new BatchSpanProcessor(spanExporter)] });
+const tracing = new TracerProvider({ resource, spanProcessors: [new BatchSpanProcessor({ exporter: spanExporter })] });
 const logging = new LoggerProvider({ resource, processors: [new BatchLogRecordProcessor({ exporter })] });
 const span = tracing.getTracer('app').startSpan('pay');
 logging.getLogger('app').emit({ eventName: 'order.paid', body: 'receipt 7', context: trace.setSpan(ROOT_CONTEXT, span) });
@@ -46,12 +46,12 @@ export const logApps: readonly LogApp[] = [
     prepare: async (skip) => {
       const exporters = ['logs-otlp-grpc', 'logs-otlp-http', 'logs-otlp-proto', 'trace-otlp-grpc', 'trace-otlp-http'];
       const packages = [
-        ...['sdk-logs', ...exporters.map((name) => `exporter-${name}`)].map((name) => `${name}@0.223.1`),
-        ...['api@1.9.1', 'resources@2.12.1', 'sdk-trace-base@2.12.1'],
+        ...['sdk-logs', ...exporters.map((name) => `exporter-${name}`)].map((name) => `${name}@0.303.0`),
+        ...['api@1.10.0', 'resources@3.2.0', 'sdk-trace@3.2.0'],
       ];
       const args = ['install', '--no-audit', '--ignore-scripts', ...packages.map((name) => `@opentelemetry/${name}`)];
       const files = { 'package.json': '{}' };
-      const directory = await install({ name: 'opentelemetry-js-logs-0.223.1', command: 'npm', args, files }, skip);
+      const directory = await install({ name: 'opentelemetry-js-logs-0.303.0', command: 'npm', args, files }, skip);
       writeFileSync(join(directory, 'app.mjs'), javaScriptSource);
       return [process.execPath, join(directory, 'app.mjs')];
     },

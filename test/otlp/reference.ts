@@ -2,7 +2,7 @@
  * A reference OTLP codec based on protobufjs, and generators of messages. It does not use the production schema table,
  * so it detects wrong field numbers there.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import protobuf from 'protobufjs';
 import { referenceSchema } from './reference-schema.ts';
 

@@ -2,7 +2,7 @@
  * A lookup merges the slices of a trace, which are its spans from different blocks. The result depends only on the set
  * of spans (rule C4 in docs/protocol.md, invariant R9 in test/sim/invariants.ts).
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { mergeTraceSync, mergeTrace, computeSpanIdentity } from '../../src/otlp/trace-merge.ts';
 import { SpanCollection } from '../../src/otlp/span-collection.ts';
@@ -69,12 +69,12 @@ const getExpectedKey = (span: TestSpan): string =>
   });
 
 describe('the result depends only on the set of spans', () => {
-  test('returns the same bytes for any order, duplication and partition into slices (invariant R9)', () => {
+  test('returns the same bytes for any order, duplication and partition into slices (invariant R9)', async () => {
     const partition = fc.record({
-      order: fc.infiniteStream(fc.nat()),
-      sizes: fc.infiniteStream(fc.integer({ min: 1, max: 6 })),
+      order: fc.iterator(fc.nat(), { minLength: Infinity }),
+      sizes: fc.iterator(fc.integer({ min: 1, max: 6 }), { minLength: Infinity }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(
         spansArbitrary,
         fc.array(fc.nat(), { maxLength: 10 }),
@@ -82,12 +82,12 @@ describe('the result depends only on the set of spans', () => {
         (spans, repeated, { order, sizes }) => {
           const duplicates = spans.length === 0 ? [] : repeated.map((index) => spans[index % spans.length] as TestSpan);
           const shuffled = [...spans, ...duplicates]
-            .map((span) => ({ span, rank: order.next().value }))
+            .map((span) => ({ span, rank: Number(order.next().value) }))
             .toSorted((a, b) => a.rank - b.rank)
             .map(({ span }) => span);
           const slices: Uint8Array[] = [];
           for (let index = 0, size = 0; index < shuffled.length; index += size) {
-            size = sizes.next().value;
+            size = Number(sizes.next().value);
             slices.push(encodeSlice(shuffled.slice(index, index + size)));
           }
           expect(toHex(mergeTraceSync(slices, traceIdA))).toBe(toHex(mergeTraceSync([encodeSlice(spans)], traceIdA)));
@@ -97,8 +97,8 @@ describe('the result depends only on the set of spans', () => {
     );
   });
 
-  test('returns each distinct span of the trace once and unmodified, and no span of another trace', () => {
-    fc.assert(
+  test('returns each distinct span of the trace once and unmodified, and no span of another trace', async () => {
+    await fc.assert(
       fc.property(spansArbitrary, (spans) => {
         const merged = listAcceptedSpans(mergeTraceSync([encodeSlice(spans)], traceIdA)).map(formatKey);
         const expected = new Set(spans.filter(({ trace }) => trace === 'a').map(getExpectedKey));
@@ -108,8 +108,8 @@ describe('the result depends only on the set of spans', () => {
     );
   });
 
-  test('is idempotent', () => {
-    fc.assert(
+  test('is idempotent', async () => {
+    await fc.assert(
       fc.property(spansArbitrary, spansArbitrary, (firstSpans, secondSpans) => {
         const merged = mergeTraceSync([encodeSlice(firstSpans), encodeSlice(secondSpans)], traceIdA);
         expect(toHex(mergeTraceSync([merged], traceIdA))).toBe(toHex(merged));

@@ -6,7 +6,7 @@
  * - a varint of more than 64 bits
  * - a tag or length of more than 32 bits
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { WireError } from '../../src/otlp/wire.ts';
 import { bytesField } from '../support/protobuf-writer.ts';
@@ -28,8 +28,8 @@ interface ReferenceTraces {
 const exportBytes = exportArbitrary.map((traces) => encodeReference('TracesData', traces));
 const runs = { numRuns: 300 };
 
-test('finds every generated span, with its IDs and times', () => {
-  fc.assert(
+test('finds every generated span, with its IDs and times', async () => {
+  await fc.assert(
     fc.property(exportBytes, (request) => {
       const { spanCount, rejected, spans } = walkTestExport(request);
       const traces = decodeReference('TracesData', request) as ReferenceTraces;
@@ -57,8 +57,8 @@ test('finds every generated span, with its IDs and times', () => {
   );
 });
 
-test('returns resource, scope and span bytes that reassemble into the request', () => {
-  fc.assert(
+test('returns resource, scope and span bytes that reassemble into the request', async () => {
+  await fc.assert(
     fc.property(exportBytes, (request) => {
       const rebuilt = listAcceptedSpans(request).map(({ resource, scope, span }) => {
         const scopeBytes = Buffer.concat([unhex(scope), bytesField(2, unhex(span))]);
@@ -100,9 +100,9 @@ describe('corrupted requests', () => {
 
   const stricterErrors = /unexpected wire type|exceeds 64 bits|exceeds 32 bits/;
 
-  test('agrees with protobufjs on which requests are malformed', () => {
+  test('agrees with protobufjs on which requests are malformed', async () => {
     const seen = { accepted: 0, rejected: 0, stricter: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(exportBytes, fc.array(mutation, { minLength: 1, maxLength: 3 }), (request, mutations) => {
         const corrupted = mutations.reduce(mutate, request);
         const rejection = getRejection(corrupted);
@@ -119,8 +119,8 @@ describe('corrupted requests', () => {
     expect(Math.min(seen.accepted, seen.rejected, seen.stricter), JSON.stringify(seen)).toBeGreaterThan(50);
   });
 
-  test('either accepts arbitrary bytes or rejects them with a WireError', () => {
-    fc.assert(
+  test('either accepts arbitrary bytes or rejects them with a WireError', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         getRejection(bytes);
       }),

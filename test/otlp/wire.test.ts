@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { putFieldHeader, putVarint, bytesFieldSize, varintSize, WireError, WireReader } from '../../src/otlp/wire.ts';
 import { toHex } from './bytes.ts';
@@ -25,8 +25,8 @@ describe('varints', () => {
     expect(read64(text)).toBe(value);
   });
 
-  test('round-trips values up to 2^53', () => {
-    fc.assert(
+  test('round-trips values up to 2^53', async () => {
+    await fc.assert(
       fc.property(fc.maxSafeNat(), (value) => {
         const bytes = new Uint8Array(varintSize(value));
         expect(putVarint(bytes, 0, value)).toBe(bytes.length);

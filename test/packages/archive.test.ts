@@ -90,7 +90,7 @@ function unpackArm64Libraries(): string {
     options=(-qq -o APT::Architecture=arm64 -o APT::Architectures::=arm64 -o Dir::State::lists=$PWD/lists -o Dir::Cache=$PWD/cache
       -o APT::Sandbox::User=root)
     apt-get "\${options[@]}" update
-    apt-get "\${options[@]}" download libc6:arm64 libstdc++6:arm64 libgcc-s1:arm64
+    apt-get "\${options[@]}" download libc6:arm64 libstdc++6:arm64 libgcc-s1:arm64 libatomic1:arm64
     for package in *.deb; do dpkg --extract "$package" root; done`;
   execFileSync('bash', ['-euo', 'pipefail', '-c', script], { cwd: directory, stdio: ['ignore', 'ignore', 'pipe'] });
   return join(directory, 'root');

@@ -11,7 +11,7 @@ import { promisify } from 'node:util';
 import { onTestFinished } from 'vitest';
 import { eventually } from '../support/quorate-client.ts';
 
-const packages = 'systemd-sysv,dbus,libnss-systemd,libstdc++6';
+const packages = 'systemd-sysv,dbus,libnss-systemd,libstdc++6,libatomic1';
 const imageDir = join(tmpdir(), 'quorate-debian');
 
 /** Builds the image unless it already exists. A build takes about a minute. */

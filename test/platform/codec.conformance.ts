@@ -1,13 +1,13 @@
 /** Conformance suites for Codec and Random implementations. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Codec } from '../../src/platform/codec.ts';
 import type { Random } from '../../src/platform/random.ts';
 
 export function describeCodecConformance(name: string, codec: Codec): void {
   describe(`Codec: ${name}`, () => {
-    it('round-trips arbitrary bytes', () => {
-      fc.assert(
+    it('round-trips arbitrary bytes', async () => {
+      await fc.assert(
         fc.property(fc.uint8Array({ maxLength: 5000 }), (raw) => {
           expect(codec.decompress(codec.compress(raw), raw.length)).toEqual(raw);
         }),

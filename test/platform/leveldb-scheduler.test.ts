@@ -1,11 +1,11 @@
 /** No flush of LevelDB's memtable may happen while a read holds a snapshot from before one of its writes. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { LevelScheduler } from '../../src/platform/real/leveldb-scheduler.ts';
 
 test('a write is never flushed while an older snapshot exists, in any order of operations', async () => {
   const kinds = fc.array(fc.constantFrom('read', 'write', 'compact'), { maxLength: 16 });
-  const property = fc.asyncProperty(fc.scheduler(), kinds, async (order, operations) => {
+  const property = fc.property(fc.scheduler(), kinds, async (order, operations) => {
     const scheduler = new LevelScheduler();
     const pause = (): Promise<void> => order.schedule(Promise.resolve());
     const snapshots = new Set<{ readonly sequence: number }>();

@@ -11,7 +11,7 @@
  *                                                          and one candidate retries early (split-votes.test.ts)
  *   the authors tried ranking candidates, and gave it up   no candidate defers to another (split-votes.test.ts)
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Message } from '../../src/raft/message.ts';
 import {
@@ -143,13 +143,13 @@ describe('5.2 candidates', () => {
     expect(replica.raft.role).toBe('leader');
   });
 
-  test('a server votes for at most one candidate in a term, under random requests and crashes', () => {
+  test('a server votes for at most one candidate in a term, under random requests and crashes', async () => {
     const request = fc.record({
       from: fc.constantFrom('2', '3', '4', '5'),
       term: fc.integer({ min: 1, max: 4 }),
       disk: fc.constantFrom('nothing', 'persist', 'crash'),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(request, { maxLength: 20 }), (requests) => {
         const replica = createReplica(createDisk({}), 5);
         const votedFor = new Map<number, string>();

@@ -20,7 +20,7 @@
  *
  * scenarios/recovering-*.txt cover voters whose disk has lost acknowledged entries (rule A2 in docs/protocol.md).
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { asTerm } from '../../src/raft/types.ts';
 import { hangTimeoutMs } from '../support/timeouts.ts';
@@ -59,9 +59,9 @@ import { SmallCluster } from './small-cluster.ts';
  * Checks a property after every action of random schedules, with 3 and 5 servers, and with and without loss of durable
  * entries.
  */
-function assertAlwaysHolds(createProperty: (replicas: readonly TestReplica[]) => SafetyProperty): void {
+async function assertAlwaysHolds(createProperty: (replicas: readonly TestReplica[]) => SafetyProperty): Promise<void> {
   let checked = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(3, 5), fc.boolean(), arbitrarySchedule(1_000), (size, losesEntries, choices) => {
       const checkers: SafetyProperty[] = [];
       const cluster = new RandomCluster(size, losesEntries, createCoverage(), (replicas) => {
@@ -73,7 +73,7 @@ function assertAlwaysHolds(createProperty: (replicas: readonly TestReplica[]) =>
       if (!losesEntries) cluster.heal();
       for (const checker of checkers) checked += checker.checkCount;
     }),
-    { numRuns: 60, interruptAfterTimeLimit: hangTimeoutMs, markInterruptAsFailure: true },
+    { numRuns: 60, plugins: [fc.interruptAfterTimeLimit(hangTimeoutMs, { failOnInterrupt: true })] },
   );
   // Guard against schedules that never exercise the property. The rarest event, a truncation, occurs about 40 times.
   expect(checked).toBeGreaterThan(5);
@@ -197,12 +197,12 @@ describe('5.4.2 entries of earlier terms', () => {
     expect(cluster.replicas.map((replica) => getTerms(replica))).toEqual(Array.from({ length: 5 }, () => [1, 3, 4]));
   });
 
-  test('commits only entries of the current term by counting, and earlier entries with them', () => {
+  test('commits only entries of the current term by counting, and earlier entries with them', async () => {
     const log = fc
       .array(fc.integer({ min: 1, max: 3 }), { maxLength: 5 })
       .map((entryTerms) => entryTerms.toSorted((left, right) => left - right));
     const reply = fc.record({ from: fc.constantFrom('2', '3', '4', '5'), match: fc.nat({ max: 9 }) });
-    fc.assert(
+    await fc.assert(
       fc.property(log, fc.nat({ max: 3 }), fc.array(reply, { maxLength: 12 }), (entryTerms, proposals, replies) => {
         const replica = createReplica(createDisk({ terms: entryTerms, term: 3 }), 5);
         const term = makeLeader(replica, ['2', '3']);
@@ -271,11 +271,11 @@ describe('5.4.3 safety argument', () => {
     ]);
   });
 
-  test("step 5: a vote is granted exactly if the candidate's log is at least as up to date", () => {
+  test("step 5: a vote is granted exactly if the candidate's log is at least as up to date", async () => {
     const log = fc
       .array(fc.integer({ min: 1, max: 4 }), { maxLength: 5 })
       .map((entryTerms) => entryTerms.toSorted((left, right) => left - right));
-    fc.assert(
+    await fc.assert(
       fc.property(log, log, (voterTerms, candidateTerms) => {
         const voter = createReplica(createDisk({ terms: voterTerms, term: 4 }));
         voter.step(voteRequest({ term: 5, last: [candidateTerms.length, candidateTerms.at(-1) ?? 0] }));
@@ -314,8 +314,8 @@ describe('5.4.3 safety argument', () => {
   test("a server applies only committed entries, and its log matches the leader's up to them", () =>
     assertAlwaysHolds(() => new AppliesWhatIsCommitted()));
 
-  test('all servers apply the same entries in the same order', () => {
-    fc.assert(
+  test('all servers apply the same entries in the same order', async () => {
+    await fc.assert(
       fc.property(arbitrarySchedule(500), (choices) => {
         let servers: readonly TestReplica[] = [];
         const cluster = new RandomCluster(3, false, createCoverage(), (replicas) => {

@@ -2,7 +2,7 @@
  * Property-based tests that compare the pure parts of the core with naive implementations.
  * Cited bugs are in known-bugs.ts.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { createVoterConfiguration } from '../../src/raft/configuration.ts';
 import { RaftLog } from '../../src/raft/log.ts';
@@ -12,8 +12,8 @@ import { getNaiveQuorumValue, countVotesNaively } from './naive-quorum.ts';
 import { filterAppendWrites, createLog, listTermRuns, getTail } from './test-replica.ts';
 
 describe('quorum', () => {
-  test('getQuorumValue returns the largest value that more than half have reached', () => {
-    fc.assert(
+  test('getQuorumValue returns the largest value that more than half have reached', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat({ max: 8 }), { minLength: 1, maxLength: 9 }), (values) => {
         expect(getQuorumValue(values)).toBe(getNaiveQuorumValue(values));
       }),
@@ -27,9 +27,9 @@ describe('quorum', () => {
     }
   });
 
-  test('countVotes is decided exactly when no missing vote can change it', () => {
+  test('countVotes is decided exactly when no missing vote can change it', async () => {
     const vote = fc.option(fc.boolean(), { nil: undefined });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(vote, { minLength: 1, maxLength: 7 }), (votes) => {
         const voters = votes.map((_, offset) => offset);
         const votesByVoter = new Map<number, boolean>();
@@ -84,8 +84,8 @@ const openLog = (entries: readonly Entry[], base: LogPosition = emptyLog, commit
   });
 
 describe('log', () => {
-  test('termAt and lastIndexWithTermAtMost agree with a plain array of terms, wherever the log is trimmed', () => {
-    fc.assert(
+  test('termAt and lastIndexWithTermAtMost agree with a plain array of terms, wherever the log is trimmed', async () => {
+    await fc.assert(
       fc.property(
         arbitraryTerms(12),
         fc.nat({ max: 12 }),
@@ -106,9 +106,9 @@ describe('log', () => {
     );
   });
 
-  test('isUpToDate compares the last terms, then the last indexes (bug e5)', () => {
+  test('isUpToDate compares the last terms, then the last indexes (bug e5)', async () => {
     const position = fc.record({ term: fc.nat({ max: 3 }).map(asTerm), index: fc.nat({ max: 3 }).map(asIndex) });
-    fc.assert(
+    await fc.assert(
       fc.property(position, position, (left, right) => {
         const rank = (tail: typeof left): number => tail.term * 100 + tail.index;
         expect(RaftLog.isUpToDate(left, right)).toBe(rank(left) >= rank(right));
@@ -117,9 +117,9 @@ describe('log', () => {
     );
   });
 
-  test('tryAppend follows figure 2, and its writes produce the same log on disk', () => {
+  test('tryAppend follows figure 2, and its writes produce the same log on disk', async () => {
     const arbitraryAppend = fc.record({ source: fc.nat(), previous: fc.nat({ max: 9 }), count: fc.nat({ max: 4 }) });
-    fc.assert(
+    await fc.assert(
       fc.property(leaderLogs, fc.array(arbitraryAppend, { maxLength: 10 }), (sources, appends) => {
         const log = openLog([]);
         let naive: Entry[] = [];
@@ -158,13 +158,13 @@ describe('log', () => {
     expect(() => log.tryAppend(asIndex(2), asTerm(2), other)).toThrow('logs have diverged');
   });
 
-  test('markDurable never advances past the common prefix of the disk and the log (bugs e8, e9)', () => {
+  test('markDurable never advances past the common prefix of the disk and the log (bugs e8, e9)', async () => {
     const step = fc.record({
       prefixLength: fc.nat({ max: 5 }),
       length: fc.integer({ min: 1, max: 3 }),
       writes: fc.nat({ max: 3 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
         const log = openLog([]);
         let memory: Entry[] = [];

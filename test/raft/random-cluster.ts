@@ -3,7 +3,7 @@
  * message; complete a write; tick; propose; trim; read; transfer leadership; crash; restart, possibly with lost
  * entries; or cut a link. A checker examines the effects of every action.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { asReplicaId, type ReplicaId } from '../../src/raft/types.ts';
 import { type Coverage, InvariantChecker } from './invariant-checker.ts';
 import { defaultOptions, createDisk, TestReplica, type TestReplicaOptions, type SentMessage } from './test-replica.ts';

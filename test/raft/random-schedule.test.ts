@@ -2,7 +2,7 @@
  * Checks Raft's invariants under random schedules, with message loss, duplication and reordering, one-way partitions,
  * crashes, and disks that lose entries.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { hangTimeoutMs } from '../support/timeouts.ts';
 import { createCoverage } from './invariant-checker.ts';
@@ -20,9 +20,9 @@ describe('random schedules', () => {
     { size: 5, runs: 80, meanLength: 2000 },
     { size: 4, runs: 60, meanLength: 1000 },
     { size: 1, runs: 40, meanLength: 300 },
-  ])('$size voters maintain all invariants, and converge once faults end', ({ size, runs, meanLength }) => {
+  ])('$size voters maintain all invariants, and converge once faults end', async ({ size, runs, meanLength }) => {
     const coverage = createCoverage();
-    fc.assert(
+    await fc.assert(
       fc.property(arbitrarySchedule(meanLength), (choices) => {
         const cluster = new RandomCluster(size, false, coverage);
         for (const choice of choices) cluster.step(choice);
@@ -46,18 +46,21 @@ describe('random schedules', () => {
   test.each([
     { size: 3, runs: 200, meanLength: 1000 },
     { size: 5, runs: 80, meanLength: 2000 },
-  ])('$size voters whose disks lose acknowledged entries lose no committed entry', ({ size, runs, meanLength }) => {
-    const coverage = createCoverage();
-    fc.assert(
-      fc.property(arbitrarySchedule(meanLength), (choices) => {
-        const cluster = new RandomCluster(size, true, coverage);
-        for (const choice of choices) cluster.step(choice);
-      }),
-      { numRuns: runs, ...timeLimit },
-    );
-    const { steps, committed, entryLosses, recovered } = coverage;
-    expect(committed).toBeGreaterThan(steps / 200);
-    expect(entryLosses).toBeGreaterThan(steps / 5_000);
-    expect(recovered).toBeGreaterThan(steps / 10_000);
-  });
+  ])(
+    '$size voters whose disks lose acknowledged entries lose no committed entry',
+    async ({ size, runs, meanLength }) => {
+      const coverage = createCoverage();
+      await fc.assert(
+        fc.property(arbitrarySchedule(meanLength), (choices) => {
+          const cluster = new RandomCluster(size, true, coverage);
+          for (const choice of choices) cluster.step(choice);
+        }),
+        { numRuns: runs, ...timeLimit },
+      );
+      const { steps, committed, entryLosses, recovered } = coverage;
+      expect(committed).toBeGreaterThan(steps / 200);
+      expect(entryLosses).toBeGreaterThan(steps / 5_000);
+      expect(recovered).toBeGreaterThan(steps / 10_000);
+    },
+  );
 });

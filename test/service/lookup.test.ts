@@ -2,7 +2,7 @@
  * Lookup of a trace by ID, in one response or in pages (rule D4). Rules are defined in docs/protocol.md, and invariants
  * in test/sim/invariants.ts.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { hasGap } from '../../src/common/gaps.ts';
 import { limits } from '../../src/common/limits.ts';
@@ -167,7 +167,7 @@ describe('pagination', () => {
 
   test('returns pages that merge into the whole trace, for any budget (invariant R4)', async () => {
     await fc.assert(
-      fc.asyncProperty(anyBlocks, fc.integer({ min: 0, max: 9 }), fc.nat(4_000), async (drawn, maxBlocks, maxBytes) => {
+      fc.property(anyBlocks, fc.integer({ min: 0, max: 9 }), fc.nat(4_000), async (drawn, maxBlocks, maxBytes) => {
         const blocks = drawn.map((block) =>
           block.map(({ number, trace, long }) => ({ ...createSpan(number, long ? 'y'.repeat(300) : ''), trace })),
         );

@@ -1,5 +1,5 @@
 /** Builds hash-chained log entries for tests. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Entry, LogPosition } from '../../src/raft/types.ts';
 import { asIndex, asTerm, emptyLog } from '../../src/raft/types.ts';
 import { hashPayload, sealEntry } from '../../src/store/log/entry.ts';

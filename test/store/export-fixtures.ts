@@ -2,7 +2,7 @@
  * Encodes small export requests from plain objects, and decodes them with a naive decoder that shares no code with
  * `src`.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { SliceRange } from '../../src/store/blocks/block-reader.ts';
 import type { BlockScope } from '../../src/store/blocks/scope-table.ts';
 import { SpanCursor } from '../../src/store/blocks/span-cursor.ts';

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ByteWriter, VarintReader } from '../../src/store/varint.ts';
 
@@ -9,8 +9,8 @@ const anyItem = fc.oneof(
   fc.record({ kind: fc.constant('texts' as const), value: fc.array(fc.string({ unit: 'grapheme' })) }),
 );
 
-test('round-trips any sequence of values', () => {
-  fc.assert(
+test('round-trips any sequence of values', async () => {
+  await fc.assert(
     fc.property(fc.array(anyItem), (items) => {
       const writer = new ByteWriter();
       for (const { kind, value } of items) {

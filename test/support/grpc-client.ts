@@ -2,7 +2,7 @@
  * A gRPC client for OTLP and health checks. It is built on grpc-js, so it shares no code with the server under test.
  */
 import { getCACertificates } from 'node:tls';
-import { Client, credentials, Metadata, type ServiceError } from '@grpc/grpc-js';
+import { Client, compressionAlgorithms, credentials, Metadata, type ServiceError } from '@grpc/grpc-js';
 import type { CertificateWithKey } from '../../src/cli/commands/auth/certificate-authority.ts';
 import { hangTimeoutMs } from './timeouts.ts';
 
@@ -41,7 +41,7 @@ export class GrpcClient {
         ? credentials.createInsecure()
         : credentials.createSsl(getTrustedCertificates(), Buffer.from(keyPair.key), Buffer.from(keyPair.certificate));
     this.#client = new Client(address, channelCredentials, {
-      'grpc.default_compression_algorithm': gzip ? 2 : 0,
+      'grpc.default_compression_algorithm': gzip ? compressionAlgorithms.gzip : compressionAlgorithms.identity,
       'grpc.max_send_message_length': -1,
       // Node.js warns if the TLS server name is an IP address.
       ...(keyPair !== null && { 'grpc.ssl_target_name_override': 'localhost' }),

@@ -7,7 +7,7 @@ import { OTLPTraceExporter as GrpcExporter } from '@opentelemetry/exporter-trace
 import { OTLPTraceExporter as JsonExporter } from '@opentelemetry/exporter-trace-otlp-http';
 import { OTLPTraceExporter as ProtobufExporter } from '@opentelemetry/exporter-trace-otlp-proto';
 import { resourceFromAttributes } from '@opentelemetry/resources';
-import { BasicTracerProvider, type ReadableSpan, type SpanExporter } from '@opentelemetry/sdk-trace-base';
+import { TracerProvider, type ReadableSpan, type SpanExporter } from '@opentelemetry/sdk-trace';
 
 export const senderKinds = ['http/json', 'http/protobuf', 'grpc'] as const;
 export type SenderKind = (typeof senderKinds)[number];
@@ -35,7 +35,7 @@ export class SdkSender {
   batchCount = 0;
   readonly #exporter: SpanExporter;
   readonly #endedSpans: ReadableSpan[] = [];
-  readonly #provider: BasicTracerProvider;
+  readonly #provider: TracerProvider;
   #exportLoop: Promise<void> | null = null;
   #isStopped = false;
 
@@ -48,7 +48,7 @@ export class SdkSender {
         : kind === 'http/json'
           ? new JsonExporter({ url, timeoutMillis })
           : new ProtobufExporter({ url, timeoutMillis });
-    this.#provider = new BasicTracerProvider({
+    this.#provider = new TracerProvider({
       resource: resourceFromAttributes({ 'service.name': `sender ${kind}` }),
       spanProcessors: [
         {

@@ -11,7 +11,7 @@ import { BootstrapProcess } from './bootstrap-process.ts';
 const application = `
   import { randomBytes } from 'node:crypto';
   import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-proto';
-  import { BasicTracerProvider, BatchSpanProcessor } from '@opentelemetry/sdk-trace-base';
+  import { TracerProvider, BatchSpanProcessor } from '@opentelemetry/sdk-trace';
   const exporter = new OTLPTraceExporter();
   const reporter = {
     export: (spans, done) => exporter.export(spans, (result) => {
@@ -21,7 +21,7 @@ const application = `
     shutdown: () => exporter.shutdown(),
   };
   const idGenerator = { generateTraceId: () => process.argv[1], generateSpanId: () => randomBytes(8).toString('hex') };
-  const provider = new BasicTracerProvider({ idGenerator, spanProcessors: [new BatchSpanProcessor(reporter)] });
+  const provider = new TracerProvider({ idGenerator, spanProcessors: [new BatchSpanProcessor({ exporter: reporter })] });
   let count = 0;
   const timer = setInterval(() => {
     const attributes = { body: randomBytes(500).toString('hex') };

@@ -12,8 +12,8 @@ import { BootstrapProcess, findFreeBasePort } from './bootstrap-process.ts';
 /** Takes all its settings from the environment. */
 const application = `
   import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-proto';
-  import { BasicTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base';
-  const provider = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(new OTLPTraceExporter())] });
+  import { TracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace';
+  const provider = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter: new OTLPTraceExporter() })] });
   provider.getTracer('shop').startSpan('first payment').end();
   await provider.shutdown();`;
 

@@ -4,7 +4,6 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { FileCosts } from './file-costs.ts';
-import { reportFileVariable } from './json-reporter.ts';
 import { detailsFileVariable, type RunDetails } from './run-reporter.ts';
 import { toFailureCounts, parseReport, sumCounts, type FileDuration, type TestCounts } from './test-report.ts';
 
@@ -22,7 +21,7 @@ interface Attempt extends VitestResult {
   readonly deaths: readonly string[];
 }
 
-/** Workers of vitest 4 occasionally crash on Node.js 24 without an error. The affected files are retried once. */
+/** A worker of vitest can crash without an error. The affected files are retried once. */
 export function runVitest(projects: readonly string[], filters: readonly string[]): VitestResult {
   const firstAttempt = runOnce(projects, filters);
   if (firstAttempt.lost.length === 0) return firstAttempt;
@@ -44,18 +43,23 @@ function runOnce(projects: readonly string[], filters: readonly string[]): Attem
   const reportFile = join(directory, 'report.json');
   const detailsFile = join(directory, 'details.json');
   const selection = [...projects.flatMap((name) => ['--project', name]), ...filters];
-  const reporters = ['minimal', './test/tooling/json-reporter.ts', './test/tooling/run-reporter.ts'].map(
-    (name) => `--reporter=${name}`,
-  );
+  const reporters = ['minimal', 'json', './test/tooling/run-reporter.ts'].map((name) => `--reporter=${name}`);
   const colorFlags = process.stdout.isTTY ? [] : ['--no-color'];
   try {
     const { status, signal } = spawnSync(
       process.execPath,
-      ['node_modules/vitest/vitest.mjs', 'run', ...selection, ...reporters, ...colorFlags],
+      [
+        'node_modules/vitest/vitest.mjs',
+        'run',
+        ...selection,
+        ...reporters,
+        `--outputFile.json=${reportFile}`,
+        ...colorFlags,
+      ],
       {
         stdio: ['ignore', 'inherit', 'inherit'],
         timeout: hangTimeoutMs,
-        env: { ...process.env, [reportFileVariable]: reportFile, [detailsFileVariable]: detailsFile },
+        env: { ...process.env, [detailsFileVariable]: detailsFile },
       },
     );
     const report = parseReport(existsSync(reportFile) ? readFileSync(reportFile, 'utf8') : '{"testResults":[]}');

@@ -1,5 +1,5 @@
 /** Conditions that the UI generates must parse as intended, and completions must replace the right word. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { getWordBeforeCaret, rankMatches, suggestionsByKind } from '../../ui/search-box/completion.ts';
@@ -11,8 +11,8 @@ const texts = fc.oneof(
   fc.constantFrom('4711', 'true', '-5', '/cart/', 'GET /cart', '*', 'a*', 'or', 'error', 'status', 'say "hi"', 'a\nb'),
 );
 
-test('builds a condition that round-trips for any attribute', () => {
-  fc.assert(
+test('builds a condition that round-trips for any attribute', async () => {
+  await fc.assert(
     fc.property(texts, texts, (key, value) => {
       const { traces } = parseQuery(formatAttributeCondition(key, value, true));
       expect(traces).toMatchObject({ spans: { kind: 'attribute', key, test: { kind: 'equals', text: value } } });
@@ -20,8 +20,8 @@ test('builds a condition that round-trips for any attribute', () => {
   );
 });
 
-test('builds a condition that round-trips for any service name', () => {
-  fc.assert(
+test('builds a condition that round-trips for any service name', async () => {
+  await fc.assert(
     fc.property(texts, (name) => {
       const { traces } = parseQuery(`service:${formatQueryValue(name)}`);
       expect(traces).toMatchObject({ spans: { kind: 'service', test: { kind: 'equals', text: name } } });

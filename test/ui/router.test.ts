@@ -1,5 +1,5 @@
 /** Tests the conversion between page state and URLs. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { withParameters, parseLocation, formatUrl } from '../../ui/router.ts';
 import { matchPath } from '../../ui/match-path.ts';
@@ -7,8 +7,8 @@ import { parseProxyPath } from '../../ui/proxy-path.ts';
 
 const texts = fc.dictionary(fc.string({ unit: 'grapheme', minLength: 1 }), fc.string({ unit: 'grapheme' }));
 
-test('round-trips arbitrary parameters through a URL', () => {
-  fc.assert(
+test('round-trips arbitrary parameters through a URL', async () => {
+  await fc.assert(
     fc.property(texts, (parameters) => {
       const pageLocation = { path: '/ui/', parameters: Object.fromEntries(Object.entries(parameters)) };
       expect(parseLocation(formatUrl(pageLocation))).toEqual(pageLocation);

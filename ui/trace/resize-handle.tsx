@@ -36,6 +36,7 @@ export function ResizeHandle({
       aria-valuenow={width}
       aria-valuemin={minWidth}
       aria-valuemax={maxWidth}
+      // oxlint-disable-next-line jsx-a11y/no-noninteractive-tabindex -- ARIA defines a focusable separator as a widget.
       tabIndex={0}
       title="Drag to resize"
       onPointerDown={(event) => event.currentTarget.setPointerCapture(event.pointerId)}

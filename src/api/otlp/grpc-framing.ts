@@ -146,6 +146,15 @@ export function failCall(stream: ServerHttp2Stream, status: RpcStatus, headers: 
   );
 }
 
+/**
+ * Tells the client to stop sending. A reset discards the headers that Node.js has not yet written, and with them the
+ * status, so it waits until the end of this event loop iteration. A timer could fire before that write.
+ */
+export function closeAfterResponse(stream: ServerHttp2Stream): void {
+  // oxlint-disable-next-line no-restricted-globals -- HTTP/2 streams do not exist in the simulator.
+  setImmediate(() => stream.close());
+}
+
 /** Keeps printable ASCII except `%`, and encodes the UTF-8 bytes of everything else as %XX. */
 function percentEncode(message: string): string {
   return message.replaceAll(/[^ -$&-~]+/gu, (part) =>

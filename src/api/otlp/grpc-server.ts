@@ -38,6 +38,7 @@ import {
   failCall,
   encodeGrpcFrame,
   canRespond,
+  closeAfterResponse,
   grpcStatusNames,
   readMessagePrefix,
   parseGrpcTimeoutMs,
@@ -134,7 +135,7 @@ export function createGrpcServer(options: GrpcOptions): GrpcServer {
   });
   // Ignore connection errors: the client detects them itself.
   server.on('sessionError', () => undefined);
-  server.on('stream', (stream, headers, _flags, rawHeaders) => {
+  server.on('stream', (stream: ServerHttp2Stream, headers, _flags, rawHeaders) => {
     stream.on('error', () => undefined);
     // The client may have canceled the call in the packet that started it, in which case responding would throw.
     if (!canRespond(stream)) return;
@@ -192,7 +193,7 @@ function rejectNonGrpcRequest(stream: ServerHttp2Stream, options: GrpcOptions): 
   warnAboutHttpClient(stream.session?.socket.remoteAddress, options);
   stream.respond({ ':status': 415, 'content-type': 'text/plain' });
   stream.end(`${formatWrongPortMessage(options)}\n`);
-  stream.close(constants.NGHTTP2_NO_ERROR);
+  closeAfterResponse(stream);
   stream.resume();
 }
 
@@ -250,7 +251,7 @@ class GrpcCall {
           limit: 'requestTimeoutMs',
         }),
       );
-      stream.close(constants.NGHTTP2_NO_ERROR);
+      closeAfterResponse(stream);
     });
     stream.on('end', cancelReadTimeout);
     stream.on('close', () => {
@@ -271,7 +272,7 @@ class GrpcCall {
     // The response was sent before the whole message was read. Discard the rest, because a stream with unread bytes
     // never ends.
     await this.#chunks.return();
-    stream.close(constants.NGHTTP2_NO_ERROR);
+    closeAfterResponse(stream);
     stream.resume();
   }
 
@@ -449,7 +450,7 @@ class GrpcCall {
     if (this.#exportSignal !== null) this.#recordExport('deadline-exceeded', deadlineExceededCode);
     const message = 'deadline exceeded while receiving the message: send smaller messages, or set a longer deadline';
     failCall(this.#stream, { code: deadlineExceededCode, message });
-    this.#stream.close(constants.NGHTTP2_NO_ERROR);
+    closeAfterResponse(this.#stream);
   }
 }
 

@@ -62,8 +62,6 @@ const idleTimeoutMs = 60_000;
  * several times as much. The first flag allows for that, and the others stop V8 from filling the headroom with garbage.
  */
 const heapFlags = ['--max-old-space-size=1024', '--initial-old-space-size=48', '--heap-growing-percent=30'];
-/** Inherited from the node, because only some versions of Node.js accept it (see bin/quorate). */
-const inheritedFlags = process.execArgv.filter((flag) => flag === '--no-separate-gc-phases');
 
 /** The node's end of the connection. */
 export class WorkerClient<Request, Source = never> {
@@ -106,7 +104,7 @@ export class WorkerClient<Request, Source = never> {
     const { entryPoint, getArgs, nodeFlags } = this.#options;
     const child = fork(entryPoint, getArgs(), {
       serialization: 'advanced',
-      execArgv: [...heapFlags, ...inheritedFlags, ...nodeFlags],
+      execArgv: [...heapFlags, ...nodeFlags],
     });
     child.on('message', (message: MessageFromWorker<Source>) => this.#receive(child, message));
     const onLost = (reason: string): void => {

@@ -11,7 +11,7 @@ const chunkBytes = MiB;
 
 export async function readFileSystemSpace(path: string): Promise<Pick<DiskUsage, 'freeBytes' | 'totalBytes'>> {
   const { bavail, blocks, bsize, frsize } = await statfs(path);
-  // Blocks are counted in `frsize`, which early versions of Node.js 24 lack. `bsize` is the preferred I/O size, which is
+  // Blocks are counted in `frsize`, which early versions of Node.js 26 lack. `bsize` is the preferred I/O size, which is
   // 256 times larger on the bind mounts of Docker Desktop.
   const blockBytes = frsize || bsize;
   return { freeBytes: bavail * blockBytes, totalBytes: blocks * blockBytes };

@@ -194,7 +194,7 @@ describe.each([
       ({ bytes }) => bytes.length,
       (error: unknown) => (error as { readonly code: string }).code,
     );
-    // Older releases of Node.js 24 read only the first zstd frame, so the node rejects the request.
+    // Older releases of Node.js 26 read only the first zstd frame, so the node rejects the request.
     expect(coding === 'gzip' ? [530] : [530, 'bad-request']).toContain(outcome);
   });
 });

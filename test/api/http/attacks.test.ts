@@ -33,7 +33,7 @@ afterAll(async () => {
 async function sendRaw(bytes: string): Promise<string> {
   const socket = connect(node.node.http.port, '127.0.0.1');
   const received: Buffer[] = [];
-  socket.on('data', (chunk) => received.push(chunk));
+  socket.on('data', (chunk: Buffer) => received.push(chunk));
   // The node may close the connection while the client is still sending.
   socket.on('error', () => undefined);
   socket.write(bytes);

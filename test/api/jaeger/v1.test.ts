@@ -305,8 +305,8 @@ test('lists unnamed spans, and spans that Jaeger has named missing-service-name,
   ]);
   const services = `${ownNode.url}/jaeger/api/services`;
   expect(await getJson(services)).toMatchObject({ data: ['missing-service-name'] });
-  const { data } = (await getJson(`${ownNode.url}/jaeger/api/operations`, { service: 'missing-service-name' })) as {
-    data: { name: string }[];
-  };
+  const { data } = await getJson<{ data: { name: string }[] }>(`${ownNode.url}/jaeger/api/operations`, {
+    service: 'missing-service-name',
+  });
   expect(data.map(({ name }) => name).toSorted()).toEqual(['both', 'direct', 'relayed']);
 });

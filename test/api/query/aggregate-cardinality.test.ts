@@ -218,7 +218,7 @@ test('a cell that ignores the new parameters, like 1.0.0, gives marked estimates
   const expected = await fetchAggregate(node.url, parameters);
   const realFetch = fetch;
   vi.spyOn(globalThis, 'fetch').mockImplementation((input, options) => {
-    const url = new URL(input);
+    const url = new URL(input instanceof Request ? input.url : input);
     if (url.origin === cells.nodes[0]?.url)
       for (const name of ['distinctState', 'groupPartition', 'valuePartition', 'maxStateBytes'])
         url.searchParams.delete(name);

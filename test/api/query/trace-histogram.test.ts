@@ -65,8 +65,8 @@ test(`the histogram matches a full scan (SEED=${testSeed})`, async () => {
   let totalSpans = 0;
   for (let remaining = isDeep ? 1_000 : 60; remaining > 0; remaining -= 1) {
     const { q, condition } = remaining === 1 ? { q: 'root', condition: { kind: 'root' } as const } : generateQuery();
-    const [from = 0n, to = 0n] = [random.pick(starts), random.pick(starts) + BigInt(random.below(3))].toSorted(
-      (a, b) => (a < b ? -1 : 1),
+    const [from = 0n, to = 0n] = [random.pick(starts), random.pick(starts) + BigInt(random.below(3))].toSorted((a, b) =>
+      a < b ? -1 : 1,
     );
     if (from === to) continue;
     const expected = spans.filter(

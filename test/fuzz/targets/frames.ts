@@ -4,7 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { crc32 } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { decodeMessage, encodeMessage } from '../../../src/replication/transport/codec.ts';
 import { FrameReader } from '../../../src/replication/transport/frame.ts';
 import type { PeerMessage } from '../../../src/replication/transport/transport.ts';
@@ -19,9 +19,9 @@ const maxFrameBytes = 1 << 16;
 const prefixBytes = 12;
 
 /** Sampled once, because fast-check is too slow to call for each input. */
-const samples: readonly Uint8Array[] = fc
-  .sample(anyMessage, { numRuns: 400, seed: 1 })
-  .map((message) => new Uint8Array(Buffer.concat(encodeMessage(message))));
+const samples: readonly Uint8Array[] = (await fc.sample(anyMessage, { numRuns: 400, seed: 1 })).map(
+  (message) => new Uint8Array(Buffer.concat(encodeMessage(message))),
+);
 
 export const framesTarget: Target = {
   name: 'frames',

@@ -35,12 +35,12 @@ import { OpenTelemetry } from '@ai-sdk/otel';
 import { trace } from '@opentelemetry/api';
 import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-proto';
 import { defaultResource, resourceFromAttributes } from '@opentelemetry/resources';
-import { BasicTracerProvider, BatchSpanProcessor } from '@opentelemetry/sdk-trace-base';
+import { TracerProvider, BatchSpanProcessor } from '@opentelemetry/sdk-trace';
 import { generateText, isStepCount, jsonSchema, registerTelemetry, tool } from 'ai';
 
-const provider = new BasicTracerProvider({
+const provider = new TracerProvider({
   resource: resourceFromAttributes({ 'service.name': process.env.OTEL_SERVICE_NAME }),
-  spanProcessors: [new BatchSpanProcessor(new OTLPTraceExporter())],
+  spanProcessors: [new BatchSpanProcessor({ exporter: new OTLPTraceExporter() })],
 });
 trace.setGlobalTracerProvider(provider);
 registerTelemetry(new OpenTelemetry({ enrichSpan: () => ({ 'session.id': process.env.CONVERSATION }) }));
@@ -152,7 +152,7 @@ export const createAiSdkInstaller =
   (program: string): AgentApp['prepare'] =>
   async (skip) => {
     const sdkPackages = ['ai@7.1.5', '@ai-sdk/openai@4.0.133', '@ai-sdk/otel@1.0.185'];
-    const exporterPackages = ['api@1.9.1', 'sdk-trace-base@2.12.1', 'exporter-trace-otlp-proto@0.223.1'];
+    const exporterPackages = ['api@1.10.0', 'sdk-trace@3.2.0', 'exporter-trace-otlp-proto@0.303.0'];
     const packages = [...sdkPackages, ...exporterPackages.map((specifier) => `@opentelemetry/${specifier}`)];
     const args = ['install', '--prefix', '.', '--no-audit', '--no-fund', '--ignore-scripts', ...packages];
     const cwd = await install({ name: 'ai-sdk-7', command: 'npm', args }, skip);

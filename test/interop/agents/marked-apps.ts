@@ -41,16 +41,16 @@ import { LegacyOpenTelemetry, OpenTelemetry } from '@ai-sdk/otel';
 import { trace } from '@opentelemetry/api';
 import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-proto';
 import { resourceFromAttributes } from '@opentelemetry/resources';
-import { BasicTracerProvider, BatchSpanProcessor } from '@opentelemetry/sdk-trace-base';
+import { TracerProvider, BatchSpanProcessor } from '@opentelemetry/sdk-trace';
 import { embed, generateText, isStepCount, jsonSchema, registerTelemetry, rerank, tool } from 'ai';
 
 const addSession = {
   onStart: (span) => span.setAttribute('session.id', process.env.CONVERSATION),
   ...{ onEnd() {}, async forceFlush() {}, async shutdown() {} },
 };
-const provider = new BasicTracerProvider({
+const provider = new TracerProvider({
   resource: resourceFromAttributes({ 'service.name': process.env.OTEL_SERVICE_NAME }),
-  spanProcessors: [addSession, new BatchSpanProcessor(new OTLPTraceExporter())],
+  spanProcessors: [addSession, new BatchSpanProcessor({ exporter: new OTLPTraceExporter() })],
 });
 trace.setGlobalTracerProvider(provider);
 registerTelemetry(${integration});

@@ -1,5 +1,5 @@
 /** Generators of OTLP JSON documents. They follow the schema, vary the notation, and optionally corrupt the result. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { anyValue, type FieldSchema, type MessageSchema, tracesData } from '../../../src/otlp/schema.ts';
 
 const maxAnyValueDepth = 3;
@@ -13,7 +13,7 @@ const escapeCharacter = (character: string): string =>
     .map((index) => `\\u${character.charCodeAt(index).toString(16).padStart(4, '0')}`)
     .join('');
 const withRandomEscapes = (text: string): fc.Arbitrary<string> =>
-  fc.infiniteStream(fc.nat(7)).map((stream) => {
+  fc.iterator(fc.nat(7), { minLength: Infinity }).map((stream) => {
     const characters = [...text].map((character) => {
       const choice = stream.next().value;
       if (choice === 0) return escapeCharacter(character);

@@ -2,7 +2,7 @@
  * Conversion between OTLP JSON and protobuf, in both directions. A hint is the warning that a client receives about an
  * invalid value in a request that was otherwise accepted.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { type DecodedExport, decodeJsonExport, JsonError } from '../../../src/otlp/json/json-decode.ts';
 import { streamTracesJson, tracesToJson } from '../../../src/otlp/json/json-encode.ts';
@@ -37,8 +37,8 @@ function anyValueToJson(anyValue: Uint8Array): unknown {
 }
 
 describe('JSON to protobuf', () => {
-  test('produces the same bytes as protobufjs for any message', () => {
-    fc.assert(
+  test('produces the same bytes as protobufjs for any message', async () => {
+    await fc.assert(
       fc.property(exportArbitrary, (traces) => {
         const bytes = encodeReference('TracesData', traces);
         const roundTripped = decodeRequest(Buffer.from(tracesToJson(bytes)));
@@ -296,8 +296,8 @@ describe('invalid documents', () => {
     expect(tracesToJson(decodeRequest(Buffer.from(exact)))).toContain('"startTimeUnixNano":"9007199254740993"');
   });
 
-  test('either rejects arbitrary JSON or produces bytes that can be walked', () => {
-    fc.assert(
+  test('either rejects arbitrary JSON or produces bytes that can be walked', async () => {
+    await fc.assert(
       fc.property(fc.json({ maxDepth: 6 }), (text) => {
         for (const document of [text, `{"resourceSpans":[{"scopeSpans":[{"spans":[${text}]}]}]}`]) {
           try {

@@ -1,5 +1,5 @@
 /** `--redact-prompts` fails closed: every way to recognize a GenAI span, and every OTLP field that can hold text. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { genAiKeys, callKindKeys } from '../../../src/otlp/agents/genai-keys.ts';
 import {
@@ -277,8 +277,8 @@ test('classifies an attribute that repeats its key and value many times', () => 
   expect(hasMarker({ span: [repeated, unknownText] })).toBe(true);
 });
 
-test('keeps random GenAI spans valid, and is idempotent', () => {
-  fc.assert(
+test('keeps random GenAI spans valid, and is idempotent', async () => {
+  await fc.assert(
     fc.property(exportArbitrary, (traces) => {
       const request = encodeReference('TracesData', traces);
       const { spanCount, spans } = walkTestExport(request);

@@ -1,6 +1,6 @@
 /** Compares redaction with a reference implementation on decoded exports, and covers cases that random exports miss. */
 import { createHmac } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { isRecordScope, recordScopeMarker } from '../../../src/otlp/logs/stored-record.ts';
 import { maskCardNumbers } from '../../../src/otlp/redaction/card-numbers.ts';
@@ -121,7 +121,7 @@ const names = ['password', 'user.email', 'user', 'email', 'users', 'tenant', 'ca
 const texts = ['4111 1111 1111 1111', 'paid with 5500-0000-0000-0004 12/28', '378282246310005', '4111111111111112'];
 
 /** Random exports in which sensitive keys and card numbers are frequent. */
-const exports = fc.tuple(exportArbitrary, fc.infiniteStream(fc.nat(40))).map(([traces, numbers]) => {
+const exports = fc.tuple(exportArbitrary, fc.iterator(fc.nat(40), { minLength: Infinity })).map(([traces, numbers]) => {
   const injectSensitiveData = (value: unknown, name = ''): unknown => {
     if (typeof value === 'string' && !/Id$|UnixNano$|intValue/.test(name)) {
       const number = Number(numbers.next().value);
@@ -135,8 +135,8 @@ const exports = fc.tuple(exportArbitrary, fc.infiniteStream(fc.nat(40))).map(([t
   return encodeReference('TracesData', injectSensitiveData(traces) as object);
 });
 
-test('matches the reference implementation on random exports', () => {
-  fc.assert(
+test('matches the reference implementation on random exports', async () => {
+  await fc.assert(
     fc.property(exports, (request) => {
       const original = decodeSpans({ request, walked: walkTestExport(request) });
       const expected = original.map(({ traceId, spanId, ...parts }) => ({

@@ -1,5 +1,5 @@
 /** Skipping the strings and spans that lack a pattern's required substring must not change what the pattern matches. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { RE2JS } from 're2js';
 import { expect, test } from 'vitest';
 import { compileSpanCondition } from '../../../src/query/filter/span-matcher.ts';
@@ -123,9 +123,9 @@ function generateExample(random: SeededRandom, depth: number): Example {
   }
 }
 
-test('matches the same strings as RE2JS for random patterns', () => {
+test('matches the same strings as RE2JS for random patterns', async () => {
   const seen = { matched: 0, skipped: 0 };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(), (seed) => {
       const random = new SeededRandom(seed);
       const [pattern, example] = generateExample(random, 3);

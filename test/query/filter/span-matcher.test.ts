@@ -1,5 +1,5 @@
 /** Span conditions: specific examples, and a comparison with the reference implementation on random spans. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { tracesToJson } from '../../../src/otlp/json/json-encode.ts';
@@ -280,10 +280,10 @@ describe('regular expressions', () => {
   });
 });
 
-test('agrees with the reference implementation on random conditions and spans', () => {
+test('agrees with the reference implementation on random conditions and spans', async () => {
   const workload = new OtlpWorkload({ seed: 1, batches: 40, spansPerBatch: 5, startMs: 1_750_000_000_000 });
   const seen = { matched: 0, unmatched: 0 };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(), (seed) => {
       const random = new SeededRandom(seed);
       const request = random.below(4) === 0 ? workload.body(random.below(40)) : generateExport(random);

@@ -1,5 +1,5 @@
 /** The matcher for long strings must match exactly what RE2 matches. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { RE2JS } from 're2js';
 import { expect, test } from 'vitest';
 import { BitParallelMatcher } from '../../../src/query/language/bit-parallel-matcher.ts';
@@ -17,8 +17,8 @@ const term = repeat(fc.constantFrom(...atoms.split(' ')), '{33}', '{1,40}');
 const pattern = join(fc.oneof(term, repeat(join(join(term, '', 3), '|', 3))), '', 4);
 const text = join(fc.constantFrom('', 'a', 'b', ' ', '\n', 'É', '\u212a', '😀', 'a'.repeat(32)), '', 6);
 
-test('matches the same strings as RE2 for random patterns', () => {
-  fc.assert(
+test('matches the same strings as RE2 for random patterns', async () => {
+  await fc.assert(
     fc.property(pattern, fc.array(text, { minLength: 20, maxLength: 20 }), (source, texts) => {
       for (const reference of [source, `^${source}$`].map((form) => RE2JS.compile(form))) {
         const matcher = new BitParallelMatcher(reference);

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { speakers } from '../../../src/otlp/agents/message-search.ts';
@@ -432,8 +432,8 @@ const trees = ((): fc.Arbitrary<Query> => {
   return fc.record({ traces, lastMs: fc.option(fc.integer({ min: 1, max: 36_500 * 86_400_000 })) });
 })();
 
-test('parses a formatted query back into the same tree', () => {
-  fc.assert(
+test('parses a formatted query back into the same tree', async () => {
+  await fc.assert(
     fc.property(trees, (query) => {
       const text = formatQuery(query);
       fc.pre(text.length <= limits.queryCharactersMax);
@@ -460,12 +460,12 @@ const tokens = fc.constantFrom(
   ...['*', '^', ' ', ' ', ' ', '\n', '&&'],
 );
 
-test('parses any text or rejects it with a QueryError whose suggestion is valid', () => {
+test('parses any text or rejects it with a QueryError whose suggestion is valid', async () => {
   const text = fc.oneof(
     fc.string({ unit: 'binary' }),
     fc.array(tokens, { maxLength: 30 }).map((drawnTokens) => drawnTokens.join('')),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(text, (query) => {
       try {
         expect(parseQuery(formatQuery(parseQuery(query)))).toEqual(parseQuery(query));
@@ -481,8 +481,8 @@ test('parses any text or rejects it with a QueryError whose suggestion is valid'
 });
 
 // Exponential backtracking would hang this test, and unbounded recursion would throw a RangeError.
-test('parses a repetitive query of the maximum length, or rejects it with a QueryError', () => {
-  fc.assert(
+test('parses a repetitive query of the maximum length, or rejects it with a QueryError', async () => {
+  await fc.assert(
     fc.property(fc.array(tokens, { minLength: 1, maxLength: 4 }), (drawnTokens) => {
       const fragment = drawnTokens.join('');
       try {

@@ -1,7 +1,7 @@
 /**
  * Alternations of literal names bypass RE2 and run as a native RegExp. They must match exactly what RE2 matches.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { RE2JS } from 're2js';
 import { expect, test } from 'vitest';
 import { compilePattern, computePatternCost, mayMatchAlphabet } from '../../../src/query/language/pattern.ts';
@@ -15,8 +15,8 @@ const text = fc
   .array(fc.constantFrom('a', 'b', 'B', '.', '|', '\\', '-', '/', 'é', 'É', '😀', '\n', '\r'), { maxLength: 3 })
   .map((parts) => parts.join(''));
 
-test('matches the same strings as RE2 for a list of names', () => {
-  fc.assert(
+test('matches the same strings as RE2 for a list of names', async () => {
+  await fc.assert(
     fc.property(
       fc.array(name, { minLength: 2, maxLength: 5 }),
       fc.constantFrom('^(X)$', '(?i)^(?:X)$', '^(?:(X))$', '^(?:^(X)$)$'),

@@ -2,7 +2,7 @@
  * Compares search with a full scan on random logs. The results must be equal whether index windows are in memory, on
  * disk or without summaries, and wherever pages end (invariants Q1, Q3 and Q5 in test/sim/invariants.ts).
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { type Compute, createInlineCompute } from '../../../src/platform/compute.ts';
 import { asIndex, type LogIndex } from '../../../src/raft/types.ts';
@@ -250,7 +250,7 @@ const queriesPerLog = 20;
 test('returns the same traces in the same order as a full scan, with pages from any node', async () => {
   const seen = { matched: 0, empty: 0 };
   await fc.assert(
-    fc.asyncProperty(fc.nat(), async (seed) => {
+    fc.property(fc.nat(), async (seed) => {
       const random = new SeededRandom(seed);
       const isLegacy = random.below(3) === 0;
       const log = new RandomLog(random, { entryCount: 2 + random.below(20), includesEdgeCases: !isLegacy });

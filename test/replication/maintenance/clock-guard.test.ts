@@ -6,7 +6,7 @@
  *
  * Cited invariants are in test/sim/invariants.ts.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
@@ -26,8 +26,8 @@ describe('median bounds', () => {
     return [sorted[Math.ceil(clocks.length / 2) - 1] ?? NaN, sorted[Math.floor(clocks.length / 2)] ?? NaN];
   };
 
-  test('are the tightest bounds on the true median for any values of the unknown clocks (invariant K1)', () => {
-    fc.assert(
+  test('are the tightest bounds on the true median for any values of the unknown clocks (invariant K1)', async () => {
+    await fc.assert(
       fc.property(anyClocks, fc.nat(6), (clocks, hidden) => {
         const known = clocks.slice(Math.min(hidden, clocks.length - 1));
         const unknownCount = clocks.length - known.length;

@@ -5,7 +5,7 @@
  *
  * Cited invariants are in test/sim/invariants.ts, and bugs in test/raft/known-bugs.ts.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { limits, type RetentionLimits } from '../../../src/common/limits.ts';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
@@ -305,7 +305,7 @@ test('trims exactly what the limits require, for any sizes, windows and base (in
   const windowSizes = fc.array(fc.integer({ min: 1, max: 6 }), { maxLength: 40 });
   const percent = fc.integer({ min: 0, max: 100 });
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       sizes,
       windowSizes,
       percent,
@@ -441,7 +441,7 @@ describe('proposed base', () => {
     const kinds = fc.array(fc.boolean(), { minLength: 2, maxLength: 30 });
     const percent = fc.integer({ min: 0, max: 100 });
     await fc.assert(
-      fc.asyncProperty(kinds, percent, percent, async (isConfiguration, basePercent, endPercent) => {
+      fc.property(kinds, percent, percent, async (isConfiguration, basePercent, endPercent) => {
         const leader = new FakeLeader({ ageMs: 10 * second, bytes: null });
         leader.append(...isConfiguration.map((flag, i) => (flag ? `c${i}` : 100)));
         const count = isConfiguration.length;

@@ -3,7 +3,7 @@
  * frames of the handshake and the keepalive. On the wire, `sentence` is an error message. The other keys and message
  * kinds are documented in src/replication/transport/transport.ts.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Packr } from 'msgpackr';
 import { describe, expect, it } from 'vitest';
 import { crc32 } from '../../../src/platform/digest.ts';
@@ -67,8 +67,8 @@ describe('messages', () => {
     },
   );
 
-  it('round-trips every message, however the stream is chunked', () => {
-    fc.assert(
+  it('round-trips every message, however the stream is chunked', async () => {
+    await fc.assert(
       fc.property(
         fc.array(anyMessage, { maxLength: 6 }),
         fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1 }),
@@ -110,8 +110,8 @@ describe('messages', () => {
     expect(() => encodeMessage({ kind: 'forward', term: asTerm(1), payload })).toThrow(RangeError);
   });
 
-  it('a changed byte causes a FrameError or an incomplete frame, never a different message', () => {
-    fc.assert(
+  it('a changed byte causes a FrameError or an incomplete frame, never a different message', async () => {
+    await fc.assert(
       fc.property(anyMessage, fc.nat(), fc.integer({ min: 1, max: 255 }), (message, position, mask) => {
         const stream = concat(encodeMessage(message));
         const offset = position % stream.length;
@@ -130,7 +130,7 @@ describe('messages', () => {
     );
   });
 
-  it('any header in a valid frame either decodes or throws FrameError', () => {
+  it('any header in a valid frame either decodes or throws FrameError', async () => {
     const kinds = fc.constantFrom(
       'raft',
       'forward',
@@ -167,7 +167,7 @@ describe('messages', () => {
       },
       { requiredKeys: ['kind'] },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(header, fc.uint8Array({ maxLength: 20 }), (fields, body) => {
         for (const decode of [decodeMessage, decodeSignal]) {
           let frame: Frame;
@@ -300,8 +300,8 @@ describe('untrusted frames', () => {
     ).toThrow(FrameError);
   });
 
-  it('random bytes cause a FrameError or an incomplete frame', () => {
-    fc.assert(
+  it('random bytes cause a FrameError or an incomplete frame', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (noise) => {
         try {
           expect(readFrames(noise)).toEqual([]);

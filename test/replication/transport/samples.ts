@@ -16,7 +16,7 @@
  */
 import { supportedFormatLevels } from '../../../src/raft/format-level.ts';
 import { version } from '../../../src/common/version.ts';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   asBootId,
   asHash,

@@ -1,5 +1,5 @@
 /** An archive search must return the same traces in the same order as a full scan, wherever its pages end. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { mergeTraceSync } from '../../../src/otlp/trace-merge.ts';
 import { search, type SearchPosition } from '../../../src/query/search/search.ts';
@@ -30,7 +30,7 @@ function splitIntoFiles(log: RandomLog, random: SeededRandom): FileRange[] {
 test('returns the same traces in the same order as a full scan, across pages', async () => {
   let totalMatches = 0;
   await fc.assert(
-    fc.asyncProperty(fc.nat(), async (seed) => {
+    fc.property(fc.nat(), async (seed) => {
       const random = new SeededRandom(seed);
       const log = new RandomLog(random, { entryCount: 2 + random.below(20), includesEdgeCases: random.below(2) === 0 });
       const archive = new FakeArchive(splitIntoFiles(log, random));

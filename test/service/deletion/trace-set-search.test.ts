@@ -2,7 +2,7 @@
  * A deletion starts with the ordinary ranked search. If many traces match, it switches to the set search, which scans
  * the log and returns traces in no particular order. Both must find the same traces, with the same totals.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { hasGap } from '../../../src/common/gaps.ts';
 import { DeletionSearchPlan } from '../../../src/service/deletion/search-plan.ts';
@@ -112,7 +112,7 @@ function once(action: () => Promise<unknown>): () => Promise<void> {
 test('finds the same traces and totals as the ranked search for random logs and queries', async () => {
   const seen = { finished: 0, abandoned: 0 };
   await fc.assert(
-    fc.asyncProperty(fc.nat(), async (seed) => {
+    fc.property(fc.nat(), async (seed) => {
       const random = new SeededRandom(seed);
       const log = new RandomLog(random, { entryCount: 6 + random.below(12), includesEdgeCases: true });
       const traces = log.getTraces(0, log.entries.length);

@@ -1,7 +1,7 @@
 /**
  * The simulated disk fails in the same ways as LevelDB on a real disk, and in no others (rule I2 in docs/protocol.md).
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { DiskError } from '../../../src/platform/disk-error.ts';
 import type { KeyValueStore, KeyValueOperation } from '../../../src/platform/key-value.ts';
@@ -460,10 +460,10 @@ describe('a failing disk', () => {
 });
 
 describe('SortedByteMap', () => {
-  it('behaves like a plain map with sorted keys', () => {
+  it('behaves like a plain map with sorted keys', async () => {
     const key = fc.uint8Array({ maxLength: 2, max: 3 });
     const operation = fc.record({ key, value: fc.option(fc.uint8Array({ maxLength: 2 }), { nil: undefined }) });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(operation, { maxLength: 200 }),
         key,

@@ -1,5 +1,5 @@
 /** Virtual time: event order, draining of microtasks, paused and dead processes, and reproducible randomness. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ClockSkew, SimClock } from './clock.ts';
 import { SimProcess } from './process.ts';
@@ -9,7 +9,7 @@ import { SimScheduler } from './scheduler.ts';
 describe('scheduler', () => {
   it('runs events in time order, and simultaneous events in the order in which they were scheduled', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(fc.tuple(fc.nat(20), fc.boolean()), { maxLength: 300 }), async (plan) => {
+      fc.property(fc.array(fc.tuple(fc.nat(20), fc.boolean()), { maxLength: 300 }), async (plan) => {
         const scheduler = new SimScheduler();
         const ran: number[] = [];
         const cancels = plan.map(([timeMs], n) => scheduler.at(timeMs, () => ran.push(n)));

@@ -1,5 +1,5 @@
 /** Building and reading blocks. Rules are defined in docs/protocol.md. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
 import type { Codec } from '../../../src/platform/codec.ts';
@@ -61,8 +61,8 @@ const readTraceSlices = (reader: BlockReader, trace: number): SliceRange[] => [
 ];
 
 describe('block', () => {
-  test('returns every span exactly once under its trace, resource and scope, for any export and block boundaries', () => {
-    fc.assert(
+  test('returns every span exactly once under its trace, resource and scope, for any export and block boundaries', async () => {
+    await fc.assert(
       fc.property(anyExports, (exports) => {
         const readers = buildBlocks(exports).map(({ payload }) => new BlockReader(payload, realCodec));
         const allSpans = exports.flat();
@@ -78,8 +78,8 @@ describe('block', () => {
     );
   });
 
-  test('iterating over all slices returns every span, with the fingerprint of its trace', () => {
-    fc.assert(
+  test('iterating over all slices returns every span, with the fingerprint of its trace', async () => {
+    await fc.assert(
       fc.property(anyExports, (exports) => {
         const spans: TestSpan[] = [];
         for (const { payload } of buildBlocks(exports)) {

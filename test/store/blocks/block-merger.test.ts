@@ -1,5 +1,5 @@
 /** Merging small blocks from several nodes into one (rules C1 and C2 in docs/protocol.md). */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
@@ -34,8 +34,8 @@ function groupSpansByTrace(payloads: readonly Uint8Array[]): Map<number, string[
   return byTrace;
 }
 
-test('a merged block has the same spans under the same traces, and keeps all block IDs', () => {
-  fc.assert(
+test('a merged block has the same spans under the same traces, and keeps all block IDs', async () => {
+  await fc.assert(
     fc.property(anyExports, (exports) => {
       fc.pre(exports.length > 0);
       const blocks = buildBlocks(exports);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { BloomFilter } from '../../../src/store/index/bloom-filter.ts';
 import {
@@ -42,8 +42,8 @@ describe('fingerprint', () => {
     for (let i = 0; i < 16; i += 1) expect(computeFingerprint(zero.with(i, 1))).not.toBe(computeFingerprint(zero));
   });
 
-  test('round-trips through its encoding', () => {
-    fc.assert(
+  test('round-trips through its encoding', async () => {
+    await fc.assert(
       fc.property(anyFingerprint, (fingerprint) => {
         const view = new DataView(new ArrayBuffer(8));
         writeFingerprint(view, 1, fingerprint);
@@ -52,10 +52,10 @@ describe('fingerprint', () => {
     );
   });
 
-  test('the table assigns the same IDs as a Map', () => {
+  test('the table assigns the same IDs as a Map', async () => {
     // A small set of values that share few slots, to force collisions.
     const colliding = fc.nat(400).map((value) => (value * 1024) as Fingerprint);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.oneof(anyFingerprint, colliding), { maxLength: 600 }), (fingerprints) => {
         const table = new FingerprintTable();
         const ids = new Map<Fingerprint, number>();

@@ -1,5 +1,5 @@
 /** Removing deleted traces from stored blocks must preserve everything else. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
@@ -44,8 +44,8 @@ const removeTraces = (payload: Uint8Array, traces: readonly number[]): Uint8Arra
 
 const anyTraces = fc.subarray([1, 2, 3, 4, 5]);
 
-test("keeps the spans of all other traces in order, with the block's ID and export list and a valid summary", () => {
-  fc.assert(
+test("keeps the spans of all other traces in order, with the block's ID and export list and a valid summary", async () => {
+  await fc.assert(
     fc.property(anyExports, anyTraces, (exports, traces) => {
       fc.pre(exports.length > 0);
       const before = buildBlock(exports);
@@ -66,8 +66,8 @@ test("keeps the spans of all other traces in order, with the block's ID and expo
   );
 });
 
-test('removing traces in several steps produces the same bytes as removing them at once', () => {
-  fc.assert(
+test('removing traces in several steps produces the same bytes as removing them at once', async () => {
+  await fc.assert(
     fc.property(anyExports, anyTraces, anyTraces, (exports, firstTraces, secondTraces) => {
       fc.pre(exports.length > 0);
       const block = buildBlock(exports);

@@ -2,7 +2,7 @@
  * Builds block rollups from plain span objects, and computes the expected counts by a full scan that shares no code
  * with `src`.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { BlockRollups } from '../../../src/store/blocks/block-rollups.ts';
 import type { Rollups } from '../../../src/store/blocks/rollups.ts';
 import { ByteWriter, VarintReader } from '../../../src/store/varint.ts';

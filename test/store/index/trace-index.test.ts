@@ -2,7 +2,7 @@
  * The index from trace fingerprints to log entries, compared with a scan of the log. Rules are defined in
  * docs/protocol.md, and invariants in test/sim/invariants.ts.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import type { KeyValueStore } from '../../../src/platform/key-value.ts';
@@ -95,7 +95,7 @@ describe('trace index', () => {
       },
     );
     await fc.assert(
-      fc.asyncProperty(fc.nat(), anyBlocks, anySteps, async (seed, blocks, steps) => {
+      fc.property(fc.nat(), anyBlocks, anySteps, async (seed, blocks, steps) => {
         const machine = new SimulatedMachine(seed);
         let index = await open({ machine, options: createOptions(machine) });
         let minApplied = 0;
@@ -482,7 +482,7 @@ describe('trimmed trace index', () => {
 
   test('lookups are complete above the base and never wrong, across trims, flushes, crashes, full disks and resets', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.nat(), manyBlocks, anySteps, async (seed, blocks, steps) => {
+      fc.property(fc.nat(), manyBlocks, anySteps, async (seed, blocks, steps) => {
         const machine = new SimulatedMachine(seed);
         let index = await open({ machine, options: createTrimOptions(machine) });
         let base = 0;

@@ -1,5 +1,5 @@
 /** The merged rollups of many blocks must match a full scan, also after a round trip to disk. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { UnsupportedFormatError } from '../../../src/store/storage-errors.ts';
@@ -23,8 +23,8 @@ function mergeBlocks(blocks: readonly (readonly RollupSpan[])[]): WindowRollups 
   return accumulator.snapshot()();
 }
 
-test('merged rollups match a full scan, in memory and after encoding', () => {
-  fc.assert(
+test('merged rollups match a full scan, in memory and after encoding', async () => {
+  await fc.assert(
     fc.property(anyBlocks, (blocks) => {
       const rollups = mergeBlocks(blocks);
       expect(toRollupCounts(rollups)).toEqual(countByScan(blocks.flat()));
@@ -35,8 +35,8 @@ test('merged rollups match a full scan, in memory and after encoding', () => {
   );
 });
 
-test('merges the rollups of several windows', () => {
-  fc.assert(
+test('merges the rollups of several windows', async () => {
+  await fc.assert(
     fc.property(anyBlocks, anyBlocks, (firstBlocks, secondBlocks) => {
       const accumulator = new RollupAccumulator();
       for (const blocks of [firstBlocks, secondBlocks]) accumulator.add(mergeBlocks(blocks));
@@ -61,8 +61,8 @@ test('keeps a separate series for each of 9,000 operations that are spread over 
   );
 });
 
-test('a snapshot is unaffected by later blocks', () => {
-  fc.assert(
+test('a snapshot is unaffected by later blocks', async () => {
+  await fc.assert(
     fc.property(anyBlocks, anyBlocks, (before, after) => {
       const accumulator = new RollupAccumulator();
       for (const spans of before) accumulator.add(buildBlockRollups(spans));
@@ -85,13 +85,13 @@ test('rejects a truncated record and a newer format', () => {
   expect(() => WindowRollups.decode(newer, realCodec)).toThrow(UnsupportedFormatError);
 });
 
-test('inconsistent columns are either rejected or read within bounds', () => {
+test('inconsistent columns are either rejected or read within bounds', async () => {
   const noCompression = { compress: (bytes: Uint8Array) => bytes, decompress: (bytes: Uint8Array) => bytes };
   const codec = { ...realCodec, ...noCompression };
   const record = mergeBlocks([
     [makeRollupSpan({}), makeRollupSpan({ to: 'ledger', startMs: 0 }), makeRollupSpan({ durationNs: 1e9 })],
   ]).encode(codec);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 5, max: record.length - 1 }), fc.nat(255), (offset, byte) => {
       const corrupt = Uint8Array.from(record);
       corrupt[offset] = byte;

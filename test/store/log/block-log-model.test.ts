@@ -2,7 +2,7 @@
  * Model-based tests that compare the block log with a plain array, on a disk that crashes and loses data. Invariants
  * are defined in test/sim/invariants.ts.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import {
@@ -101,7 +101,7 @@ const anySteps = fc.array(
 describe('block log model', () => {
   test('the log always equals what was staged, and a crash leaves one of the intermediate states', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.nat(), anySteps, async (seed, steps) => {
+      fc.property(fc.nat(), anySteps, async (seed, steps) => {
         const machine = new SimulatedMachine(seed);
         let log = await open(machine);
         await machine.wait(log.bootstrap(bootstrapOptions));
@@ -208,7 +208,7 @@ describe('block log model', () => {
     '%s: opening recovers a gapless prefix of the log in which every entry verifies (invariant X1)',
     async (fault) => {
       await fc.assert(
-        fc.asyncProperty(fc.nat(), fc.integer({ min: 1, max: 12 }), async (seed, batches) => {
+        fc.property(fc.nat(), fc.integer({ min: 1, max: 12 }), async (seed, batches) => {
           const machine = new SimulatedMachine(seed);
           const log = await open(machine);
           await machine.wait(log.bootstrap(bootstrapOptions));

@@ -2,7 +2,7 @@
  * Staging, flushing, reading and repairing the entries of the Raft log. Rules are defined in docs/protocol.md,
  * invariants in test/sim/invariants.ts, and bugs in test/raft/known-bugs.ts.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { DiskError } from '../../../src/platform/disk-error.ts';
@@ -294,7 +294,7 @@ describe('block log', () => {
 
   test('finds the first index of every term in a reopened log', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(fc.nat(3), { maxLength: 60 }), async (steps) => {
+      fc.property(fc.array(fc.nat(3), { maxLength: 60 }), async (steps) => {
         let term = 1;
         const terms = steps.map((step) => (term += step === 3 ? 1 : 0));
         const runs = await new SimulatedMachine(1).run(async (machine) => {

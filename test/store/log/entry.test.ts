@@ -1,5 +1,5 @@
 /** The encoding and hashing of log entries. Rules are defined in docs/protocol.md. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { asHash, asIndex, asTerm, emptyLog, zeroHash } from '../../../src/raft/types.ts';
 import { CorruptionError, UnsupportedFormatError } from '../../../src/store/storage-errors.ts';
@@ -37,8 +37,8 @@ const anyEntry = fc
   );
 
 describe('entry', () => {
-  test('round-trips and verifies', () => {
-    fc.assert(
+  test('round-trips and verifies', async () => {
+    await fc.assert(
       fc.property(anyEntry, (entry) => {
         const decoded = decodeEntry(encodeEntry(entry), entry.index);
         expect({ ...decoded, payload: Buffer.from(decoded.payload) }).toEqual({
@@ -50,8 +50,8 @@ describe('entry', () => {
     );
   });
 
-  test('detects any changed byte and any truncation as corruption', () => {
-    fc.assert(
+  test('detects any changed byte and any truncation as corruption', async () => {
+    await fc.assert(
       fc.property(anyEntry, fc.nat(), fc.integer({ min: 1, max: 255 }), (entry, position, mask) => {
         const record = encodeEntry(entry);
         const offset = position % record.length;

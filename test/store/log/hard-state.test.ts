@@ -2,7 +2,7 @@
  * The hard state file holds two generations of the state, with two copies each. In the state, `promised` is the durable
  * tail, and `own` is the end of the local log. Rules are defined in docs/protocol.md.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { SlotFile } from '../../../src/platform/slot-file.ts';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
@@ -121,7 +121,7 @@ describe('hard state', () => {
       const opened = new MemorySlots(before.slots);
       await HardStateFile.open(opened);
       await fc.assert(
-        fc.asyncProperty(
+        fc.property(
           fc.array(fc.constantFrom('old', 'new', 'zero', 'noise'), { minLength: 2 * 8, maxLength: 2 * 8 }),
           fc.uint8Array({ minLength: 512, maxLength: 512 }),
           async (sectors, noise) => {
@@ -200,7 +200,7 @@ describe('hard state', () => {
   test('with any timing, writes never overlap and resolve only when their state or a newer one is durable', async () => {
     const anySchedule = fc.array(fc.record({ pauseTurns: fc.nat(6), writeTurns: fc.nat(6) }), { maxLength: 20 });
     await fc.assert(
-      fc.asyncProperty(anySchedule, async (schedule) => {
+      fc.property(anySchedule, async (schedule) => {
         const slots = new MemorySlots();
         const file = await HardStateFile.open(slots);
         let inFlight = 0;

@@ -1,5 +1,5 @@
 /** Comparing and merging sets of `--archive-keep` rules. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { KeepRule } from '../../../src/store/log/archive-record.ts';
 import { findKeepDays, isKeptAsLong, mergeKeepRules } from '../../../src/store/log/keep-rules.ts';
@@ -19,8 +19,8 @@ const ruleSets = fc.uniqueArray(
 const listPeriods = (rules: readonly KeepRule[]): number[] =>
   ['x', 'y', 'other'].flatMap((tenant) => ['a', 'b', 'other'].map((service) => findKeepDays(rules, tenant, service)));
 
-test('merged rules give every tenant and service exactly the longer of its periods', () => {
-  fc.assert(
+test('merged rules give every tenant and service exactly the longer of its periods', async () => {
+  await fc.assert(
     fc.property(ruleSets, ruleSets, (a, b) => {
       const longest = listPeriods(a).map((days, position) => Math.max(days, listPeriods(b)[position] ?? 0));
       const merged = mergeKeepRules(a, b);

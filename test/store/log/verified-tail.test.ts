@@ -3,7 +3,7 @@
  * the last acknowledged position, which the hard state records. A hole is a corrupt committed entry that awaits repair.
  * Invariants are defined in test/sim/invariants.ts, and bugs in test/raft/known-bugs.ts.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asIndex, asReplicaId, emptyLog, type Entry } from '../../../src/raft/types.ts';
@@ -215,7 +215,7 @@ test('if the log still has its durable tail, every entry is either correct or a 
   );
   let holes = 0;
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(fc.tuple(fc.constantFrom(true, false, false, false), anyFault), { minLength: 8, maxLength: 20 }),
       fc.nat(2),
       fc.nat(3),

@@ -1,5 +1,5 @@
 /** Tests the latency breakdown, which attributes the difference between two traces to individual calls. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { noIndex, type Trace } from '../../../ui/trace/trace.ts';
 import { computeCriticalPath } from '../../../ui/trace/critical-path.ts';
@@ -73,7 +73,7 @@ test('separates calls to different servers', () => {
   ]);
 });
 
-test('sums to the total difference for arbitrary traces', () => {
+test('sums to the total difference for arbitrary traces', async () => {
   const spanArbitrary = fc.record({
     parent: fc.integer({ min: 1, max: 9 }),
     from: fc.nat(50),
@@ -83,7 +83,7 @@ test('sums to the total difference for arbitrary traces', () => {
   const trace = fc
     .tuple(fc.integer({ min: 1, max: 80 }), fc.array(spanArbitrary, { maxLength: 15 }))
     .map(([to, specs]) => createSide({ ...root, to }, ...specs.map((spec, index) => ({ ...spec, id: index + 2 }))));
-  fc.assert(
+  await fc.assert(
     fc.property(trace, trace, (a, b) => {
       const duration = (side: ComparedTrace): number => side.trace.durationNs[side.path.root] ?? 0;
       const lines = computeBreakdown(a, b);

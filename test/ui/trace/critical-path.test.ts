@@ -1,5 +1,5 @@
 /** Tests the critical path of a trace. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { computeCriticalPath, computeSelfTimeNs } from '../../../ui/trace/critical-path.ts';
 import { createTrace } from './fixtures.ts';
@@ -28,9 +28,9 @@ test('excludes an asynchronous consumer', () => {
   ).toEqual([10, 0]);
 });
 
-test("sums to the root's duration for arbitrary spans", () => {
+test("sums to the root's duration for arbitrary spans", async () => {
   const spanArbitrary = fc.record({ parent: fc.integer({ min: 1, max: 9 }), from: fc.nat(50), to: fc.nat(90) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(spanArbitrary, { maxLength: 20 }), (spans) => {
       const trace = createTrace(
         { id: 1, from: 0, to: 60 },

@@ -1,5 +1,5 @@
 /** Tests the layout of the flame graph. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { hitTest, getConnector } from '../../../ui/trace/flame/draw-flame.ts';
 import { boxHeightPx, computeFlameLayout } from '../../../ui/trace/flame/flame-layout.ts';
@@ -64,9 +64,9 @@ test.each([
   expect(hitTest({ trace, rows, layout }, { y: boxHeightPx, ns: 30e6, toleranceNs: 0 })).toEqual({ row: 1, span });
 });
 
-test('never overlaps boxes, for arbitrary spans', () => {
+test('never overlaps boxes, for arbitrary spans', async () => {
   const spanArbitrary = fc.record({ parent: fc.integer({ min: 0, max: 9 }), from: fc.nat(50), to: fc.nat(90) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(spanArbitrary, { maxLength: 20 }), (specs) => {
       const trace = createTrace(...specs.map((spec, index) => ({ ...spec, id: index + 1, name: `${index}` })));
       const rows = buildRows(trace, expandAllSpans(trace));

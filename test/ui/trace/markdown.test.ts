@@ -1,5 +1,5 @@
 /** Tests the rendering of untrusted Markdown. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type ComponentChildren, isValidElement, toChildArray } from 'preact';
 import { expect, test } from 'vitest';
 import { renderMarkdown } from '../../../ui/trace/agents/render-markdown.tsx';
@@ -69,7 +69,7 @@ test('returns null for text that is too long or nested too deeply', () => {
   ]);
 });
 
-test('creates only inert elements and web links, for arbitrary input', () => {
+test('creates only inert elements and web links, for arbitrary input', async () => {
   const fragments = [
     '[',
     '](',
@@ -92,7 +92,7 @@ test('creates only inert elements and web links, for arbitrary input', () => {
     'https://shop.example',
     'www.shop.example',
   ];
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.constantFrom(...fragments), { maxLength: 30, size: 'max' }), (parts) => {
       for (const { type, props } of listElements(renderMarkdown(parts.join(''), null))) {
         expect(type).toMatch(/^(?:p|a|[ou]l|li|pre|code|em|strong|del|[bh]r|blockquote|table|thead|tbody|t[rhd])$/);

@@ -1,5 +1,5 @@
 /** Any set of spans, however malformed, must form a forest that contains each span exactly once. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   formatCall,
@@ -92,14 +92,14 @@ test('handles 5,000 levels of nesting', () => {
   expect(depth[order.at(-1) ?? 0]).toBe(4_999);
 });
 
-test('visits every span once, for arbitrary parent IDs', () => {
+test('visits every span once, for arbitrary parent IDs', async () => {
   const spanArbitrary = fc.record({
     id: fc.integer({ min: 1, max: 9 }),
     parent: fc.integer({ min: 0, max: 12 }),
     from: fc.nat(20),
     to: fc.nat(40),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(spanArbitrary, { minLength: 1, maxLength: 20 }), (spans) => {
       const { count, order, parent, position } = createTrace(...spans);
       expect(order.toSorted()).toEqual(Uint32Array.from({ length: count }, (_, span) => span));

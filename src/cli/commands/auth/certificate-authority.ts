@@ -43,8 +43,7 @@ const purposeIds = { server: ExtendedKeyUsage.serverAuth, client: ExtendedKeyUsa
 
 const generateKeys = (): Promise<webcrypto.CryptoKeyPair> =>
   webcrypto.subtle.generateKey(algorithm, true, ['sign', 'verify']);
-const exportPem = (key: webcrypto.CryptoKey): string =>
-  KeyObject.from(key).export({ type: 'pkcs8', format: 'pem' }).toString();
+const exportPem = (key: webcrypto.CryptoKey): string => KeyObject.from(key).export({ type: 'pkcs8', format: 'pem' });
 
 export async function createAuthority({ notBefore, notAfter }: ValidityPeriod): Promise<CertificateWithKey> {
   const keys = await generateKeys();

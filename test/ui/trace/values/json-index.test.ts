@@ -1,5 +1,5 @@
 /** Tests the parser for JSON in attribute values, which senders may have truncated. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { JsonIndex, rootNode } from '../../../../ui/trace/values/json-index.ts';
 
@@ -14,8 +14,8 @@ function toValue(json: JsonIndex, value = rootNode): unknown {
 
 const roots = fc.oneof(fc.array(fc.jsonValue()), fc.dictionary(fc.string(), fc.jsonValue()));
 
-test('parses arbitrary JSON to the same value as JSON.parse', () => {
-  fc.assert(
+test('parses arbitrary JSON to the same value as JSON.parse', async () => {
+  await fc.assert(
     fc.property(roots, fc.constantFrom(undefined, 2, '\t'), (value, space) => {
       const json = JsonIndex.parse(JSON.stringify(value, null, space));
       expect(json?.isTruncated).toBe(false);
