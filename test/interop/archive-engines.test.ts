@@ -11,7 +11,7 @@ import { waitUntilArchived } from '../support/archived-node.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { sendLogs } from '../support/json-logs.ts';
 import { deriveTraceId, type JsonSpan, sendSpans, toNs } from '../support/json-spans.ts';
-import { install, type Skip } from './install.ts';
+import { install, pythonCommand, type Skip } from './install.ts';
 
 const directory = createTestDirectory('archive-engines', afterAll);
 const [location, listPath] = [join(directory, 'archive'), join(directory, 'files.txt')];
@@ -96,7 +96,7 @@ async function runPython(packages: string, setup: string, body: string, input: u
     SPARK_LOCAL_IP: '127.0.0.1',
     TZ: 'UTC',
   };
-  const { stdout } = await promisify(execFile)('python3', ['-c', script, JSON.stringify(input)], {
+  const { stdout } = await promisify(execFile)(pythonCommand, ['-c', script, JSON.stringify(input)], {
     env,
     cwd: directory,
   });
@@ -107,7 +107,7 @@ const installPackages = (name: string, args: readonly string[], skip: Skip): Pro
   install(
     {
       name,
-      command: 'python3',
+      command: pythonCommand,
       args: ['-m', 'pip', 'install', '--quiet', '--target', '.', ...args],
       timeoutMs: 900_000,
     },
@@ -158,7 +158,7 @@ test.for([
   { timeout: 1_200_000 },
   async ([engine, setup], { skip }) => {
     const packages = await (engine === 'Spark'
-      ? installPackages('pyspark-4.0.1', ['pyspark==4.0.1'], skip)
+      ? installPackages('pyspark-4.3.0', ['pyspark==4.3.0'], skip)
       : installEmbedded(skip));
     const [[view], examples] = [readCode('retention.md', engine), readCode('retention.md', 'Example queries')];
     const input = { view, examples, listPath, lists: scenarios.map(({ paths }) => paths) };

@@ -1,13 +1,13 @@
 /** Installs the official DuckDB command-line client. */
 import { join } from 'node:path';
-import { install, type Skip } from './install.ts';
+import { install, pythonCommand, type Skip } from './install.ts';
 
 /** Returns the path of the executable. Calls `skip` with the reason if it cannot be installed. */
 export async function installDuckDbCli(skip: Skip): Promise<string> {
   const directory = await install(
     {
       name: 'duckdb-cli-2.0.1',
-      command: 'python3',
+      command: pythonCommand,
       args: ['-m', 'pip', 'install', '--quiet', '--target', '.', '--no-deps', 'duckdb-cli==2.0.1'],
     },
     skip,

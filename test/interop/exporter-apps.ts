@@ -8,7 +8,7 @@
  * to rebuild an application whose behavior has changed.
  */
 import { join } from 'node:path';
-import { install, type Skip } from './install.ts';
+import { install, pythonCommand, type Skip } from './install.ts';
 
 export interface ExporterApp {
   readonly language: string;
@@ -187,7 +187,7 @@ export const exporterApps: readonly ExporterApp[] = [
     protocols: ['http/protobuf', 'grpc'],
     prepare: async (skip) => {
       const packages = 'opentelemetry-distro opentelemetry-exporter-otlp opentelemetry-exporter-zipkin-json';
-      const args = ['-c', `python3 -m venv . && bin/pip install -q ${packages}`];
+      const args = ['-c', `${pythonCommand} -m venv . && bin/pip install -q ${packages}`];
       const directory = await install({ name: 'opentelemetry-python', command: 'sh', args }, skip);
       return [join(directory, 'bin/opentelemetry-instrument'), join(directory, 'bin/python'), '-c', pythonSource];
     },
@@ -209,8 +209,8 @@ export const exporterApps: readonly ExporterApp[] = [
     protocols: ['http/protobuf', 'grpc'],
     prepare: async (skip) => {
       const names = ['opentelemetry-sdk-extension-autoconfigure', 'opentelemetry-exporter-otlp'];
-      const artifacts = names.map((name) => `io.opentelemetry:${name}:1.55.0`);
-      return prepareJava({ name: 'opentelemetry-java-4', source: javaSource, artifacts }, skip);
+      const artifacts = names.map((name) => `io.opentelemetry:${name}:1.69.1`);
+      return prepareJava({ name: 'opentelemetry-java-5', source: javaSource, artifacts }, skip);
     },
   },
   {

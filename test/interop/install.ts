@@ -3,7 +3,7 @@
  * directory. If a registry or package manager is unavailable, the test is skipped with a message.
  */
 import { execFile } from 'node:child_process';
-import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -11,6 +11,9 @@ import { promisify } from 'node:util';
 const execFileAsync = promisify(execFile);
 const cacheDir = join(tmpdir(), 'quorate-interop');
 const defaultTimeoutMs = 240_000;
+
+/** The newest Python that OpenInference supports. */
+export const pythonCommand = `python${readFileSync(join(import.meta.dirname, '../../.python-version'), 'utf8').trim()}`;
 
 interface InstallSpec {
   /** The name and version, used as the directory name. */
@@ -56,10 +59,22 @@ export async function install(
   return directory;
 }
 
-/** Installs Python packages into a virtual environment, and returns its directory. */
-export async function installPythonPackages(name: string, packages: readonly string[], skip: Skip): Promise<string> {
+/**
+ * Installs Python packages into an environment of their own, and returns its directory. Packages that need an
+ * `olderPython` version get it from conda-forge.
+ */
+export async function installPythonPackages(
+  name: string,
+  packages: readonly string[],
+  skip: Skip,
+  olderPython?: string,
+): Promise<string> {
   const quotedPackages = packages.map((specifier) => `'${specifier}'`).join(' ');
-  const args = ['-c', `python3 -m venv . && bin/pip install -q --only-binary :all: ${quotedPackages}`];
+  const createEnvironment =
+    olderPython === undefined
+      ? `${pythonCommand} -m venv .`
+      : `micromamba create -qy --prefix ./base --override-channels --channel conda-forge python=${olderPython} && base/bin/python -m venv .`;
+  const args = ['-c', `${createEnvironment} && bin/pip install -q --only-binary :all: ${quotedPackages}`];
   return install({ name, command: 'sh', args, timeoutMs: 900_000 }, skip);
 }
 

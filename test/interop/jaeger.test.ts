@@ -11,7 +11,7 @@ import { eventually } from '../support/quorate-client.ts';
 import { install } from './install.ts';
 
 const module = 'github.com/jaegertracing/jaeger/cmd/jaeger';
-const version = '1.75.0';
+const version = '1.76.0';
 
 let node: TestNode;
 let directory: string;

@@ -182,13 +182,13 @@ class App {
 `;
 
 test("Zipkin's Java reporter delivers a span", async ({ skip }) => {
-  const reporter = (name: string): string => `io.zipkin.reporter2:${name}:3.5.1`;
+  const reporter = (name: string): string => `io.zipkin.reporter2:${name}:3.5.3`;
   const artifacts = [
-    'io.zipkin.brave:brave:6.3.0',
+    'io.zipkin.brave:brave:6.3.1',
     reporter('zipkin-reporter-brave'),
     reporter('zipkin-sender-urlconnection'),
   ];
-  const [program, ...args] = await prepareJava({ name: 'zipkin-brave', source: braveApp, artifacts }, skip);
+  const [program, ...args] = await prepareJava({ name: 'zipkin-brave-6.3.1', source: braveApp, artifacts }, skip);
   const env = { ...process.env, ZIPKIN_ENDPOINT: `${node.url}/zipkin/api/v2/spans` };
   expect(await run(program, args, { env })).toEqual({ stdout: '', stderr: '' });
   expect(await fetchSpanNames('brave')).toEqual(['from brave']);

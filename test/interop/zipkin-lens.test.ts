@@ -52,9 +52,9 @@ function serveLens(files: string): Server {
 test('Lens shows services, a search, a trace and the dependencies', async ({ skip }) => {
   const lens = await install(
     {
-      name: 'zipkin-lens-3.5.1',
+      name: 'zipkin-lens-3.6.1',
       command: 'mvn',
-      args: ['-q', 'dependency:unpack', '-Dartifact=io.zipkin:zipkin-lens:3.5.1', '-DoutputDirectory=.'],
+      args: ['-q', 'dependency:unpack', '-Dartifact=io.zipkin:zipkin-lens:3.6.1', '-DoutputDirectory=.'],
     },
     skip,
   );

@@ -17,7 +17,7 @@ import { writeAuthFile } from '../support/secrets.ts';
 import { writeOidcFiles } from '../support/oidc-files.ts';
 import { install, type Skip } from './install.ts';
 
-const version = 'v3.53.0';
+const version = 'v3.57.1';
 /** Replaces the example's program, which listens on all interfaces and has no client for the device flow. */
 const program = `package main
 

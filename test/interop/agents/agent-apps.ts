@@ -126,36 +126,37 @@ provider.shutdown()
 export interface PythonPackages {
   readonly name: string;
   readonly packages: readonly string[];
+  readonly olderPython?: string;
 }
 
 /** Most programs share these packages, which are large. */
 const sharedPackages: PythonPackages = {
-  name: 'python-agents-2',
+  name: 'python-agents-3',
   packages: [
-    ...['pydantic-ai-slim[openai]==2.82.0', 'langgraph==1.3.6', 'langchain==1.7.1', 'langchain-openai==1.8.11'],
-    ...['openinference-instrumentation-langchain==0.1.90', 'openinference-instrumentation-openai-agents==2.6.0'],
-    ...['opentelemetry-instrumentation-langchain==0.62.4', 'opentelemetry-instrumentation-openai==0.62.4'],
-    'openai-agents==0.28.0',
+    ...['pydantic-ai-slim[openai]==2.85.0', 'langgraph==1.3.7', 'langchain==1.7.2', 'langchain-openai==1.8.11'],
+    ...['openinference-instrumentation-langchain==0.1.94', 'openinference-instrumentation-openai-agents==2.6.0'],
+    ...['opentelemetry-instrumentation-langchain==0.64.2', 'opentelemetry-instrumentation-openai==0.64.2'],
+    'openai-agents==0.30.0',
     // Other versions conflict with the instrumentation, which makes pip backtrack for minutes.
-    ...['opentelemetry-sdk==1.46.1', 'opentelemetry-exporter-otlp-proto-http==1.46.1'],
+    ...['opentelemetry-sdk==1.46.2', 'opentelemetry-exporter-otlp-proto-http==1.46.2'],
   ],
 };
 
 export const createPythonInstaller =
-  (program: string, { name, packages } = sharedPackages): AgentApp['prepare'] =>
+  (program: string, { name, packages, olderPython } = sharedPackages): AgentApp['prepare'] =>
   async (skip) => {
-    const cwd = await installPythonPackages(name, packages, skip);
+    const cwd = await installPythonPackages(name, packages, skip, olderPython);
     return { command: [join(cwd, 'bin/python'), '-c', program], cwd };
   };
 
 export const createAiSdkInstaller =
   (program: string): AgentApp['prepare'] =>
   async (skip) => {
-    const sdkPackages = ['ai@7.1.5', '@ai-sdk/openai@4.0.133', '@ai-sdk/otel@1.0.185'];
+    const sdkPackages = ['ai@7.1.27', '@ai-sdk/openai@4.0.145', '@ai-sdk/otel@1.0.211'];
     const exporterPackages = ['api@1.10.0', 'sdk-trace@3.2.0', 'exporter-trace-otlp-proto@0.303.0'];
     const packages = [...sdkPackages, ...exporterPackages.map((specifier) => `@opentelemetry/${specifier}`)];
     const args = ['install', '--prefix', '.', '--no-audit', '--no-fund', '--ignore-scripts', ...packages];
-    const cwd = await install({ name: 'ai-sdk-7', command: 'npm', args }, skip);
+    const cwd = await install({ name: 'ai-sdk-7.1.27', command: 'npm', args }, skip);
     return { command: [process.execPath, '--input-type=module', '-e', program], cwd };
   };
 

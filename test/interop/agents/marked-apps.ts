@@ -247,19 +247,20 @@ export const markedApps: readonly MarkedApp[] = [
     sdk: 'Strands',
     unsentContent: ['document'],
     prepare: createPythonInstaller(createPythonApp(strands), {
-      name: 'python-strands-1',
-      packages: ['strands-agents[openai,otel]==1.70.0'],
+      name: 'python-strands-2',
+      packages: ['strands-agents[openai,otel]==1.72.0'],
     }),
   },
   {
     sdk: 'CrewAI with OpenInference',
     unsentContent: ['document'],
     prepare: createPythonInstaller(createPythonApp(crewAi), {
-      name: 'python-crewai-1',
+      name: 'python-crewai-2',
+      olderPython: '3.13',
       packages: [
-        'crewai==1.15.44',
+        'crewai==1.15.57',
         'openinference-instrumentation-crewai==1.1.21',
-        'openinference-instrumentation-openai==0.1.81',
+        'openinference-instrumentation-openai==0.1.82',
       ],
     }),
     env: {
