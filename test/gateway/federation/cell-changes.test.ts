@@ -21,6 +21,15 @@ beforeAll(async () => {
 afterEach(() => setup.clearFaults());
 afterAll(() => setup.stop());
 
+/** Locks the body immediately, because `fetch` cancels an unlocked one when its response is garbage collected. */
+async function openEventStream(
+  streamUrl: string,
+  headers: object = {},
+): Promise<ReturnType<typeof readServerSentEvents>> {
+  const { body } = await fetch(streamUrl, { headers: { accept: 'text/event-stream', ...headers } });
+  return readServerSentEvents((body ?? expect.fail('the stream has no body')).pipeThrough(new TransformStream()));
+}
+
 test.each([`traces/${traceId}`, 'traces', 'services', 'map'])("a proxy's 404 makes /api/v1/%s fail", async (path) => {
   setup.cells.b.fault = () => ({ status: 404, body: { message: 'no route' } });
   expect((await fetch(`${url}/api/v1/${path}`)).status).toBe(503);
@@ -36,14 +45,14 @@ test('an event stream ends after a cell is added, and its cursor resumes with th
   writeCells('a');
   const gateway = await TestGateway.start({ cells: file });
   onTestFinished(() => gateway.stop());
-  const { body } = await fetch(`${gateway.url}/api/v1/events`, { headers: { accept: 'text/event-stream' } });
+  const stream = await openEventStream(`${gateway.url}/api/v1/events`);
   writeCells('a', 'b');
   await eventually('the new cell', async () => (await fetch(`${gateway.url}/api/v1/traces/${traceId}`)).ok);
   const laterTraceId = createTraceId();
   await setup.cells.a.storeTrace(laterTraceId);
 
   let cursor = '';
-  for await (const { id, data } of readServerSentEvents(body ?? expect.fail('the stream has no body'))) {
+  for await (const { id, data } of stream) {
     expect(data).toBeNull();
     cursor = id;
   }
@@ -116,18 +125,14 @@ describe.each(['events', 'tail'])('/api/v1/%s', (route) => {
 
   test('an event stream ends after a cell is removed, and its cursor resumes without a gap', async () => {
     const { routeUrl, replaceOthers } = await startGateway([describeCell('b')]);
-    const openStream = async (headers: object = {}): Promise<ReturnType<typeof readServerSentEvents>> => {
-      const { body } = await fetch(routeUrl, { headers: { accept: 'text/event-stream', ...headers } });
-      return readServerSentEvents(body ?? expect.fail('the stream has no body'));
-    };
-    const stream = await openStream();
+    const stream = await openEventStream(routeUrl);
     await replaceOthers([]);
     const id = createTraceId();
     await setup.cells.a.storeTrace(id);
     let cursor = '';
     for await (const event of stream) cursor = event.id;
     let firstMessage: string | null = null;
-    for await (const { data } of await openStream({ 'last-event-id': cursor })) {
+    for await (const { data } of await openEventStream(routeUrl, { 'last-event-id': cursor })) {
       firstMessage = data;
       if (data !== null) break;
     }
