@@ -22,7 +22,7 @@ import { allocatePort } from '../../src/cli/dev/local-ports.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { install, type Skip } from './install.ts';
 
-const version = '0.167.0';
+const version = '0.166.0';
 const module = 'go.opentelemetry.io/collector';
 /** Includes only the components in use, because the full distribution takes many minutes to compile. */
 const builderConfig = `
@@ -33,8 +33,8 @@ exporters: [{ gomod: ${module}/exporter/otlpexporter v${version} }]
 extensions:
   - gomod: github.com/open-telemetry/opentelemetry-collector-contrib/extension/storage/filestorage v${version}
 providers:
-  - gomod: ${module}/confmap/provider/envprovider v1.73.0
-  - gomod: ${module}/confmap/provider/fileprovider v1.73.0
+  - gomod: ${module}/confmap/provider/envprovider v1.72.0
+  - gomod: ${module}/confmap/provider/fileprovider v1.72.0
 `;
 
 let directory: string;

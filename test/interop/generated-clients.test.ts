@@ -8,7 +8,7 @@ import { createTestDirectory } from '../support/fixtures.ts';
 import { sendSpans, toNs } from '../support/json-spans.ts';
 import { install, installPythonPackages } from './install.ts';
 
-const version = '7.29.0';
+const version = '7.27.0';
 const generatorSpec = {
   name: `openapi-generator-${version}`,
   command: 'mvn',

@@ -255,10 +255,11 @@ export const markedApps: readonly MarkedApp[] = [
     sdk: 'CrewAI with OpenInference',
     unsentContent: ['document'],
     prepare: createPythonInstaller(createPythonApp(crewAi), {
-      name: 'python-crewai-2',
+      name: 'python-crewai-3',
       olderPython: '3.13',
       packages: [
         'crewai==1.15.57',
+        'opentelemetry-exporter-otlp-proto-http==1.46.2',
         'openinference-instrumentation-crewai==1.1.21',
         'openinference-instrumentation-openai==0.1.82',
       ],
