@@ -46,8 +46,8 @@ export const logApps: readonly LogApp[] = [
     prepare: async (skip) => {
       const exporters = ['logs-otlp-grpc', 'logs-otlp-http', 'logs-otlp-proto', 'trace-otlp-grpc', 'trace-otlp-http'];
       const packages = [
-        ...['sdk-logs', ...exporters.map((name) => `exporter-${name}`)].map((name) => `${name}@0.303.0`),
-        ...['api@1.10.0', 'resources@3.2.0', 'sdk-trace@3.2.0'],
+        ...exporters.map((name) => `exporter-${name}@0.303.0`),
+        ...['api@1.10.0', 'resources@3.2.0', 'sdk-logs@3.2.0', 'sdk-trace@3.2.0'],
       ];
       const args = ['install', '--no-audit', '--ignore-scripts', ...packages.map((name) => `@opentelemetry/${name}`)];
       const files = { 'package.json': '{}' };
