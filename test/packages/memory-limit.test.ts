@@ -57,7 +57,9 @@ test(`ingests, packs, indexes and counts spans within ${limitMiB} MiB`, async ({
   let spanCount = 0;
   const load = { url: `${node.http}/v1/traces`, format: 'protobuf', connections: 256 } as const;
   while (spanCount < smallExportCount) {
-    const { latenciesMs, failures } = await sendSmallExports({ ...load, exportCount: smallExportCount - spanCount });
+    // Each round has new connections, because the node closes them after five minutes.
+    const exportCount = Math.min(200_000, smallExportCount - spanCount);
+    const { latenciesMs, failures } = await sendSmallExports({ ...load, exportCount });
     // A busy machine can cause load shedding, but no other failure.
     expect(Object.keys(failures).filter((status) => status !== '503')).toEqual([]);
     spanCount += latenciesMs.length;
