@@ -36,6 +36,8 @@ export class InProcessCluster {
     const rules = this.writeJsonFile('rules.json', { rules: [{ alert: 'Never', query: 'service:none' }] });
     const featureFlags = {
       ...switches,
+      // With the default, a run that crosses the full hour would get a file, and with it other fields.
+      'archive-every': '36500d',
       'alert-rules': rules,
       'self-traces': `http://${this.#sinkAddress}`,
       nats: `nats://${this.#sinkAddress}`,
