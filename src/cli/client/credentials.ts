@@ -3,6 +3,8 @@
  * the selected tenants.
  */
 import { getCACertificates, type SecureContextOptions } from 'node:tls';
+import { isDeepStrictEqual } from 'node:util';
+import type { Dispatcher } from 'undici';
 import { formatTenantHeader, strictTenantsHeader, tenantHeader } from '../../common/tenants.ts';
 import { tenantSettings } from '../../config/client-flags.ts';
 import { readCommandSettings } from '../../config/command-flags.ts';
@@ -14,6 +16,7 @@ import { readTextFile } from '../files.ts';
 let readCredentials = (): NodeCredentials => ({ token: null, ca: null, certificate: null });
 let readTenants = (): readonly string[] | null => null;
 let cachedCredentials: Promise<NodeCredentials> | null = null;
+let tlsAgent: { readonly tls: Omit<NodeCredentials, 'token'>; readonly agent: Dispatcher } | null = null;
 let strictHeaders: Readonly<Record<string, string>> = {};
 /** The URLs that the user specified. */
 let nodeUrls: readonly string[] = [];
@@ -83,12 +86,17 @@ function isSecureTransport(url: string): boolean {
   return protocol === 'https:' || /^(?:localhost|127\.\d+\.\d+\.\d+|\[::1\])$/.test(hostname);
 }
 
+/** Keeps the agent, and with it the open connections, until the certificates change. */
 async function configureTls(credentials: NodeCredentials): Promise<NodeCredentials> {
   const { ca, certificate } = credentials;
-  if (ca !== null || certificate !== null) {
-    // `fetch` has no TLS options of its own. Loaded on demand, because most commands do not need undici.
-    const { Agent, setGlobalDispatcher } = await import('undici');
-    setGlobalDispatcher(new Agent({ connect: { ca: ca ?? getCACertificates(), ...certificate } }));
-  }
+  if (ca === null && certificate === null) return credentials;
+  // `fetch` has no TLS options of its own. Loaded on demand, because most commands do not need undici.
+  const { Agent, getGlobalDispatcher, setGlobalDispatcher } = await import('undici');
+  const tls = { ca, certificate };
+  if (tlsAgent?.agent === getGlobalDispatcher() && isDeepStrictEqual(tls, tlsAgent.tls)) return credentials;
+  // Requests in progress finish first.
+  void tlsAgent?.agent.close().catch(() => undefined);
+  tlsAgent = { tls, agent: new Agent({ connect: { ca: ca ?? getCACertificates(), ...certificate } }) };
+  setGlobalDispatcher(tlsAgent.agent);
   return credentials;
 }
