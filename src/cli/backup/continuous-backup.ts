@@ -94,6 +94,8 @@ export async function backUpContinuously(
     mustExist ||= run.hasFiles;
     if (run.isCopied && run.isCurrent) metrics.lastCopy.set(startMs / 1000);
     if (run.pendingDeletions !== null) metrics.pendingDeletions.set(run.pendingDeletions);
+    // Each run leaves several copies of the archive journal as garbage, which an idle process would keep.
+    globalThis.gc?.();
     // A single timer cannot exceed 24 days.
     for (let delayMs; (delayMs = nextRunMs - performance.now()) > 0;) await sleep(Math.min(delayMs, dayMs));
   }
