@@ -1,5 +1,4 @@
 /** Runs commands with several nodes in `--url`. Each "node" is a proxy with its own fault, in front of one real node. */
-import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, request as sendRequest, type RequestListener } from 'node:http';
@@ -13,7 +12,8 @@ import { InvalidValue } from '../../../src/config/settings.ts';
 import { TestNode } from '../../api/test-node.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { deriveSpanId, deriveTraceId, sendSpans, toNs } from '../../support/json-spans.ts';
-import { createCleanEnvironment, quorateExecutable, runCli } from '../run-quorate.ts';
+import { runCli } from '../run-quorate.ts';
+import { startCommand } from '../start-command.ts';
 
 const traceId = deriveTraceId('order');
 /** Nothing listens on this port. */
@@ -68,19 +68,6 @@ async function startTwoNodes(isFatal: (request: IncomingMessage) => boolean, fai
     ),
   );
   return { url: urls.join(), fatalRequests };
-}
-
-/** Starts a command that runs until the test ends, and returns a function that reads its output. */
-function startCommand(args: readonly string[]): () => string {
-  const command = spawn(quorateExecutable, args, { env: createCleanEnvironment() });
-  const exited = once(command, 'close');
-  onTestFinished(async () => {
-    command.kill('SIGKILL');
-    await exited;
-  });
-  let output = '';
-  for (const stream of [command.stdout, command.stderr]) stream.on('data', (text) => (output += String(text)));
-  return () => output;
 }
 
 test('every --url accepts several nodes', () => {
