@@ -44,7 +44,13 @@ describe.skipIf(!canRun)('containers', () => {
   };
 
   test('the image is under 110 MB compressed, has no shell, and runs as non-root', () => {
-    const bytes = execFileSync('bash', ['-o', 'pipefail', '-c', `docker save ${image} | gzip --fast | wc --bytes`]);
+    const bytes = execFileSync('bash', [
+      '--norc',
+      '-o',
+      'pipefail',
+      '-c',
+      `docker save ${image} | gzip --fast | wc --bytes`,
+    ]);
     expect(Number(bytes)).toBeLessThan(110_000_000);
     const run = (...args: readonly string[]): string =>
       spawnSync('docker', ['run', '--rm', '--read-only', ...args], { encoding: 'utf8' }).stderr;

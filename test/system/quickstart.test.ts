@@ -39,7 +39,7 @@ function runShell(script: string, environment: Record<string, string> = {}): Pro
   return new Promise((resolve, reject) => {
     execFile(
       'bash',
-      ['-euc', script],
+      ['--norc', '-euc', script],
       { cwd: root, env: { ...process.env, ...environment } },
       (error, stdout, stderr) => {
         if (error === null) resolve(stdout);

@@ -33,7 +33,7 @@ afterEach(async () => {
 const runShell = (script: string, environment: Record<string, string>): Promise<Outcome> =>
   new Promise((resolve) => {
     const options = { cwd: directory, env: { ...process.env, ...environment } };
-    execFile('bash', ['-euc', script], options, (error, stdout, stderr) => {
+    execFile('bash', ['--norc', '-euc', script], options, (error, stdout, stderr) => {
       resolve({ exitCode: error === null ? 0 : (error.code ?? 'killed'), output: stdout + stderr });
     });
   });

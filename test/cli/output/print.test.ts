@@ -11,7 +11,7 @@ const script = `
 const run = (redirection: string) =>
   spawnSync(
     'bash',
-    ['-o', 'pipefail', '-c', `"$0" --input-type=module -e "$1" ${redirection}`, process.execPath, script],
+    ['--norc', '-o', 'pipefail', '-c', `"$0" --input-type=module -e "$1" ${redirection}`, process.execPath, script],
     {
       encoding: 'utf8',
     },

@@ -331,7 +331,7 @@ elm         9000   <0.1%  50.0 ms   100 ms   150 ms  ▇█
     const outcome = await new Promise((resolve) => {
       const script = 'set -o pipefail; "$0" trace search --all | head -n 2 | wc -l';
       const env = { ...createCleanEnvironment(), QUORATE_URL: url };
-      execFile('bash', ['-c', script, quorateExecutable], { env }, (error, stdout, stderr) => {
+      execFile('bash', ['--norc', '-c', script, quorateExecutable], { env }, (error, stdout, stderr) => {
         resolve({ code: error?.code ?? 0, stdout: stdout.trim(), stderr });
       });
     });
