@@ -44,8 +44,12 @@ beforeAll(async () => {
     const body = workload.body(sent);
     const client = clients[sent % clients.length];
     sent += 1;
-    const response = await client?.export(body);
-    expect(response?.outcome, response?.detail).toBe('ok');
+    // On a busy machine, a node sheds part of a burst. A shed export has not reached the disk, so it is sent again.
+    const response = await eventually('the node to admit the export', async () => {
+      const attempt = await client?.export(body);
+      return attempt?.detail.includes('too many exports are queued') === false && attempt;
+    });
+    expect(response.outcome, response.detail).toBe('ok');
     return body.length;
   };
   const measureCost = async (send: () => Promise<number[]>): Promise<() => Cost[]> => {
