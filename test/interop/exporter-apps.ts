@@ -26,9 +26,11 @@ import { resourceFromAttributes } from '@opentelemetry/resources';
 import { TracerProvider, BatchSpanProcessor } from '@opentelemetry/sdk-trace';
 const { START, SPANS, BURST, OTEL_SERVICE_NAME, OTEL_EXPORTER_OTLP_TRACES_PROTOCOL: protocol } = process.env;
 const Exporter = protocol === 'grpc' ? Grpc : protocol === 'http/json' ? Json : Protobuf;
+// Unlike the SDKs of the other languages, this package does not read the variable itself.
+const scheduledDelayMillis = Number(process.env.OTEL_BSP_SCHEDULE_DELAY ?? 5000);
 const provider = new TracerProvider({
   resource: resourceFromAttributes({ 'service.name': OTEL_SERVICE_NAME }),
-  spanProcessors: [new BatchSpanProcessor({ exporter: new Exporter() })],
+  spanProcessors: [new BatchSpanProcessor({ exporter: new Exporter(), scheduledDelayMillis })],
 });
 const tracer = provider.getTracer('app');
 for (let second = 0; second < Number(SPANS); second += 1) {

@@ -21,7 +21,9 @@ const application = `
     shutdown: () => exporter.shutdown(),
   };
   const idGenerator = { generateTraceId: () => process.argv[1], generateSpanId: () => randomBytes(8).toString('hex') };
-  const provider = new TracerProvider({ idGenerator, spanProcessors: [new BatchSpanProcessor({ exporter: reporter })] });
+  const batching = { scheduledDelayMillis: 100, maxQueueSize: 100_000, exportTimeoutMillis: 120_000 };
+  const spanProcessors = [new BatchSpanProcessor({ exporter: reporter, ...batching })];
+  const provider = new TracerProvider({ idGenerator, spanProcessors });
   let count = 0;
   const timer = setInterval(() => {
     const attributes = { body: randomBytes(500).toString('hex') };
@@ -34,12 +36,7 @@ const application = `
   });`;
 
 /** The SDK keeps its limit of attempts. Only its time limits are extended, for slow machines. */
-const sdkSettings = {
-  OTEL_BSP_SCHEDULE_DELAY: '100',
-  OTEL_BSP_MAX_QUEUE_SIZE: '100000',
-  OTEL_BSP_EXPORT_TIMEOUT: '120000',
-  OTEL_EXPORTER_OTLP_TIMEOUT: '120000',
-};
+const sdkSettings = { OTEL_EXPORTER_OTLP_TIMEOUT: '120000' };
 const nodeSettings = { NODE_OPTIONS: `--import=${new URL('../support/extended-deadlines.ts', import.meta.url).href}` };
 
 test.runIf(canCreateNamespaces())('an SDK loses no span through the gateway, and the CLI keeps working', async () => {
