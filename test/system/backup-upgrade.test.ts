@@ -1,4 +1,4 @@
-/** Backups keep running through an upgrade from 1.0.0, whichever is upgraded first (docs/upgrade.md, rule BK6). */
+/** Backups keep running through an upgrade, whichever is upgraded first (docs/upgrade.md, rule BK6). */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
@@ -12,10 +12,10 @@ import { startTestCluster } from '../support/fixtures.ts';
 import { getJson } from '../support/json-spans.ts';
 import { deleteKeywordTrace, findKeywordTraces, sendKeywordTrace } from '../support/keyword-traces.ts';
 import { eventually } from '../support/quorate-client.ts';
-import { unpackRelease } from '../support/release.ts';
+import { type Release, unpackRelease } from '../support/release.ts';
 
-test('backups of 1.0.0 continue with either command, and restore', async () => {
-  const { program: oldProgram, remove } = unpackRelease('1.0.0');
+test.each<Release>(['1.0.0', '1.1.0'])('backups of %s continue with either command, and restore', async (release) => {
+  const { program: oldProgram, remove } = unpackRelease(release);
   onTestFinished(remove);
   const node = (await startTestCluster({ nodes: 1, program: oldProgram })).node('n1');
   const [bucket, directory, lateDirectory] = [
@@ -47,13 +47,18 @@ test('backups of 1.0.0 continue with either command, and restore', async () => {
   await sendKeywordTrace(node.http, alan);
   await deleteKeywordTrace(node.http, charles);
   for (const place of [bucket, directory]) await backUp(quorateExecutable, place);
-  expect((await fetchStatus()).backups).toMatchObject([{ purgedDeletion: 2 }, { purgedDeletion: 2 }]);
+  const fetchPurgedDeletions = async () =>
+    (await fetchStatus()).backups?.map(({ purgedDeletion }) => purgedDeletion).toSorted((a, b) => a - b);
+  // The command of 1.0.0 does not report its backup to the cluster.
+  const isReported = release !== '1.0.0';
+  expect(await fetchPurgedDeletions()).toEqual(isReported ? [1, 2, 2] : [2, 2]);
 
   // The old command copies the reports of the others, and purges its own files.
   await backUp(oldProgram, lateDirectory);
   await sendKeywordTrace(node.http, edsger);
   await backUp(oldProgram, lateDirectory);
   for (const place of [bucket, directory]) await backUp(quorateExecutable, place);
+  expect(await fetchPurgedDeletions()).toEqual(isReported ? [2, 2, 2] : [2, 2]);
   for (const place of places) {
     expect(await place.findKeywords(...keywords)).toEqual([grace, alan, edsger]);
     expect(await place.quorate('backup', 'verify', place.location)).toMatchObject({ code: 0 });

@@ -1,0 +1,91 @@
+/** The commands and gateways of 1.1.0 work against current nodes, which docs/upgrade.md upgrades before them. */
+import { execFile } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { expect, onTestFinished, test } from 'vitest';
+import type { ApiResponse } from '../../src/api/v1/client-types.ts';
+import { LocalGateway } from '../../src/cli/dev/local-gateway.ts';
+import { allocatePort } from '../../src/cli/dev/local-ports.ts';
+import { supportedFormatLevels } from '../../src/raft/format-level.ts';
+import { createCleanEnvironment } from '../cli/run-quorate.ts';
+import { createTestDirectory, startTestCluster } from '../support/fixtures.ts';
+import { getJson } from '../support/json-spans.ts';
+import { findKeywordTraces, sendKeywordTrace, toKeywordTraceId } from '../support/keyword-traces.ts';
+import { eventually } from '../support/quorate-client.ts';
+import { unpackRelease } from '../support/release.ts';
+
+/** Returns the output of a command, and rejects if the command fails. */
+async function runCommand(program: string, url: string, args: readonly string[]): Promise<string> {
+  const env = { ...createCleanEnvironment(), QUORATE_URL: url };
+  return (await promisify(execFile)(program, args, { env })).stdout;
+}
+
+async function startCurrentNode(): Promise<string> {
+  const url = (await startTestCluster({ nodes: 1 })).node('n1').http;
+  await eventually('the newest level', async () => {
+    const { formatLevel } = await getJson<ApiResponse<'getClusterStatus'>>(`${url}/api/v1/cluster`);
+    return formatLevel === supportedFormatLevels.newest;
+  });
+  return url;
+}
+
+async function startGateway(program: string, backendFlags: readonly string[]): Promise<string> {
+  const [http, grpc] = [`127.0.0.1:${await allocatePort()}`, `127.0.0.1:${await allocatePort()}`];
+  const gateway = new LocalGateway({ id: 'gateway', backendFlags, http, grpc });
+  gateway.program = program;
+  onTestFinished(async () => void (await gateway.stop()));
+  await gateway.start();
+  expect(gateway.process?.spawnargs).toContain(program);
+  return gateway.http;
+}
+
+async function startGatewayWithCells(program: string): Promise<string> {
+  const urls = [await startCurrentNode(), await startCurrentNode()];
+  const cells = urls.map((url, index) => ({ name: `c${index}`, state: 'write', urls: [url] }));
+  const path = join(createTestDirectory('cells'), 'cells.json');
+  writeFileSync(path, JSON.stringify({ cells }));
+  return startGateway(program, ['--cells', path]);
+}
+
+const targets: Record<string, (program: string) => Promise<string>> = {
+  'a current node': startCurrentNode,
+  'a gateway of 1.1.0 with current members': async (program) =>
+    startGateway(program, ['--members', await startCurrentNode()]),
+  'a gateway of 1.1.0 with current cells': startGatewayWithCells,
+};
+
+test.each(Object.entries(targets))('the commands of 1.1.0 read and delete traces through %s', async (_, start) => {
+  const { program, remove } = unpackRelease('1.1.0');
+  onTestFinished(remove);
+  const url = await start(program);
+  const run = (...args: readonly string[]): Promise<string> => runCommand(program, url, args);
+  const keywords = ['Ada-Lovelace', 'Charles-Babbage', 'Grace-Hopper', 'Alan-Turing'] as const;
+  const [ada, ...others] = keywords;
+  const runAndListKeywords = async (...args: readonly string[]): Promise<string[]> => {
+    const output = await run(...args);
+    return keywords.filter((keyword) => output.includes(keyword));
+  };
+  for (const keyword of keywords) await sendKeywordTrace(url, keyword);
+
+  await run('ready');
+  expect(await run('tenants')).toContain('default');
+  expect(await run('services')).toContain('(unnamed)');
+  expect(await runAndListKeywords('trace', 'get', toKeywordTraceId(ada))).toEqual([ada]);
+  expect(await runAndListKeywords('trace', 'search')).toEqual(keywords);
+  expect(await runAndListKeywords('trace', 'search', `user.name=${ada}`)).toEqual([ada]);
+  expect(await runAndListKeywords('trace', 'export')).toEqual(keywords);
+  expect(await run('trace', 'aggregate', '--by', 'user.name')).toMatch(/^\(total\) +4$/m);
+
+  await run('trace', 'delete', toKeywordTraceId(ada));
+  // The columns after the time are the numbers of traces and spans.
+  expect(await run('deletions')).toMatch(/:\d\d +1 +1 /);
+  expect(await findKeywordTraces(url, keywords)).toEqual(others);
+  expect(await runAndListKeywords('trace', 'search')).toEqual(others);
+});
+
+test('the command of 1.1.0 shows the status of a current cluster', async () => {
+  const { program, remove } = unpackRelease('1.1.0');
+  onTestFinished(remove);
+  expect(await runCommand(program, await startCurrentNode(), ['cluster', 'status'])).toMatch(/n1 .*leader +ready/);
+});
