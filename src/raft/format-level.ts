@@ -18,7 +18,7 @@ export interface FormatRange {
 }
 
 /** The levels that this version can read. */
-export const supportedFormatLevels: FormatRange = { oldest: 1, newest: 16 };
+export const supportedFormatLevels: FormatRange = { oldest: 1, newest: 17 };
 
 /** The first release that can read each level (docs/upgrade.md). */
 export const firstReleaseByFormatLevel: Readonly<Record<number, string>> = {
@@ -38,6 +38,7 @@ export const firstReleaseByFormatLevel: Readonly<Record<number, string>> = {
   14: '1.1.0',
   15: '1.1.0',
   16: '1.2.0',
+  17: '2.0.0',
 };
 
 /** The lowest level that supports `ap` mode. */
@@ -64,11 +65,8 @@ export const minFormatLevelForTakeOver = 6;
 /** The lowest level at which a node may pack its log. An older binary would treat the packed entries as lost. */
 export const minFormatLevelForPacks = 7;
 
-/**
- * The lowest level at which this version builds indexes of packs. An older binary would keep a run index after a purge,
- * and would report a scan index without columns as corrupt.
- */
-export const minFormatLevelForIndexing = 12;
+/** The lowest level at which this version builds run indexes. An older binary cannot read them. */
+export const minFormatLevelForIndexing = 17;
 
 /** The lowest level at which blocks may contain OTLP log records. An older binary would take them for spans. */
 export const minFormatLevelForLogRecords = 8;
@@ -94,6 +92,9 @@ export const minFormatLevelForQueryRules = 15;
 /** The lowest level at which blocks use summary format 3, in which a call that has only a URL has an address. */
 export const minFormatLevelForUrlAddresses = 16;
 
+/** The lowest level at which a node may store rollups whose counts are separate from their durations. */
+export const minFormatLevelForSplitRollups = 17;
+
 /** The lowest level that a node must support to receive whole packs from the leader. */
 export const minFormatLevelForPackTransfer = 10;
 
@@ -117,7 +118,7 @@ export const isBackupListEntry = ({ kind, payload }: Pick<Entry, 'kind' | 'paylo
  * The levels that add nothing to the log that the `backup` and `archive write` commands of 1.0.0 would misread or drop
  * (rule BK6 in docs/protocol.md). Those commands read up to level `announced`. Raise `newest` only after checking that.
  */
-export const copyCompatibleLevels = { announced: 11, newest: 16 } as const;
+export const copyCompatibleLevels = { announced: 11, newest: 17 } as const;
 
 /** The lowest level at which the log records the safety policy. */
 export const minFormatLevelForPolicy: number = entryKinds.policy.formatLevel;
