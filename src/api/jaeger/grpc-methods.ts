@@ -23,7 +23,7 @@ import { JaegerListings } from './listings.ts';
 import { splitSharedSpanIds } from './shared-span-ids.ts';
 import { toJaegerSummaryJson } from './summaries.ts';
 import { extractJaegerTraceId, parseJaegerTraceId } from './trace-id.ts';
-import { warningsAttribute } from './v1-trace.ts';
+import { warningsAttribute } from './v1-span.ts';
 
 export type JaegerDeps = Pick<ApiOptions, 'clock' | 'executor'>;
 

@@ -18,3 +18,6 @@ export function extractJaegerTraceId(text: string): string | null {
   const hex = base64IdPattern.test(encoded) ? Buffer.from(encoded, 'base64').toString('hex') : '';
   return extractTraceId(text) ?? extractTraceId(hex);
 }
+
+/** Jaeger and Zipkin format 64-bit trace IDs with 16 hex digits. */
+export const shortenTraceId = (traceId: string): string => traceId.replace(/^0{16}/, '');

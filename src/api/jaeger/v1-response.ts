@@ -2,7 +2,8 @@
 import { describeGaps } from '../../common/gaps.ts';
 import type { JsonCodec } from '../json/json-codec.ts';
 import type { OpenedTrace } from '../query/full-trace-reader.ts';
-import { shortenTraceId, V1TraceEncoder, type V1TraceOptions } from './v1-trace.ts';
+import { shortenTraceId } from './trace-id.ts';
+import { V1TraceEncoder, type V1TraceOptions } from './v1-trace.ts';
 
 export interface V1Error {
   readonly code?: number;

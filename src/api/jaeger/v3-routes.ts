@@ -28,7 +28,7 @@ import { JaegerListings } from './listings.ts';
 import { splitSharedSpanIds } from './shared-span-ids.ts';
 import { toJaegerSummaryJson } from './summaries.ts';
 import { padBase64Id, parseJaegerTraceId } from './trace-id.ts';
-import { warningsAttribute } from './v1-trace.ts';
+import { warningsAttribute } from './v1-span.ts';
 import { markGaps } from '../query/gap-responses.ts';
 
 type Options = Pick<ApiOptions, 'checkQuery' | 'clock' | 'json' | 'logger'> & QueryDeps;

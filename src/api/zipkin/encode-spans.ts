@@ -6,7 +6,7 @@ import { spanKind, statusCode } from '../../otlp/constants.ts';
 import { nsPerUs } from '../../common/units.ts';
 import { type AttributeValue, type DecodedEvent, type DecodedSpan, iterateSpans } from '../../otlp/read-trace.ts';
 import { formatAttributeValue, formatValueAsJson } from '../../otlp/format-value.ts';
-import { shortenTraceId } from '../jaeger/v1-trace.ts';
+import { shortenTraceId } from '../jaeger/trace-id.ts';
 import { zipkinKinds } from './translate-spans.ts';
 
 const kindNames = new Map<number, string>(Object.entries(zipkinKinds).map(([name, kind]) => [kind, name]));

@@ -1,5 +1,5 @@
 /**
- * Converts traces from the JSON of Jaeger's v1 API to OTLP, the inverse of src/api/jaeger/v1-trace.ts. Tags that
+ * Converts traces from the JSON of Jaeger's v1 API to OTLP, the inverse of src/api/jaeger/v1-span.ts. Tags that
  * correspond to an OTLP field are moved back into that field. Jaeger's times are in microseconds.
  */
 import { fromJaegerServiceName } from '../../api/jaeger/service-names.ts';
