@@ -1,11 +1,13 @@
 /** Lists the values of a field, for autocompletion. */
+import { eventNameKey } from '../../otlp/constants.ts';
 import type { SeriesLabels } from '../../store/blocks/block-summary.ts';
+import type { SpanProjection } from '../../store/segments/class-column.ts';
 import { AggregatorSink } from '../aggregators/aggregator-sink.ts';
 import { type Aggregator, type Group, needsSpans } from '../aggregators/aggregator.ts';
 import { compilePruner } from '../filter/pruning.ts';
 import { spanKinds, statuses } from '../language/keywords.ts';
-import type { SpanCondition } from '../language/query.ts';
-import { scanSpans } from '../scan/span-scan.ts';
+import { everySpan, type SpanCondition } from '../language/query.ts';
+import { SpanScan } from '../scan/span-scan.ts';
 import { toSingleStepGrid } from '../time/step-grid.ts';
 import { readLabels } from '../scan/summaries.ts';
 import type { SearchOptions } from '../search/search.ts';
@@ -15,13 +17,17 @@ import { searchTraces } from './find-traces.ts';
 import {
   type Expression,
   type TraceqlField,
+  getEventOrLinkLevel,
   isTraceLevelField,
+  listFields,
   type Scalar,
   toValueKey,
   allSpansStage,
 } from './ast.ts';
 import { buildLogRecordCondition, listScopeKeys, toProjection } from './field-projection.ts';
 import { compileMatchNarrower } from './matched-events.ts';
+import { hasDictionary } from './tag-dictionary-task.ts';
+import { DictionaryCoverage, extendToWindows, scanTags, TagSet } from './tag-scan.ts';
 import { buildExistenceConditions } from './translate.ts';
 
 export interface TagValuesRequest {
@@ -48,12 +54,12 @@ const unlistedIntrinsics: readonly string[] = [
   'link:traceID',
   'link:spanID',
 ];
-/** Maximum number of segments, or batches of other blocks, to scan. */
+/** The size of the sample outside runs, in segments or batches of other blocks. */
 const maxGroups = 25;
 /** Maximum number of truncated span names to complete, because the scan tests each span against all of them. */
 const maxCompletedPrefixes = 200;
 
-/** The result is unordered. If it is incomplete, it has the values of the newest spans. */
+/** The result is unordered. If it is incomplete, it favors the values of recent spans. */
 export async function listTagValues(request: TagValuesRequest, options: SearchOptions): Promise<Scalar[]> {
   const { field, limit, onPartial } = request;
   if (field.name === 'status' && field.kind === 'intrinsic') return [...statuses];
@@ -61,7 +67,7 @@ export async function listTagValues(request: TagValuesRequest, options: SearchOp
   if (field.kind === 'intrinsic' && unlistedIntrinsics.includes(field.name)) return [];
   const labels = await listValuesFromLabels(request, options);
   if (labels === null) return scanValues(request, options);
-  const names = new Set<Scalar>([...labels.names, ...(await completeNames(labels.prefixes, request, options))]);
+  const names = new Set<Scalar>([...labels.names.list(), ...(await completeNames(labels.prefixes, request, options))]);
   if (names.size > limit) onPartial?.('limit');
   return [...names].slice(0, limit);
 }
@@ -89,75 +95,96 @@ async function scanValues(request: TagValuesRequest, options: SearchOptions): Pr
   const { field, condition, time, limit, onPartial } = request;
   const stage = { ...allSpansStage, expression: request.filter ?? allSpansStage.expression };
   const narrow = compileMatchNarrower([stage], [field]);
-  const values = new Map<string, Scalar>();
+  const values = new TagSet(limit);
   const expand = createContextExpander([field]);
   const readValues = (context: EvalContext): Scalar[] =>
     [...expand(narrow(context))].flatMap((expanded) => toElements(evaluateExpression(field, expanded)));
-  const add = (elements: readonly Scalar[]): void => {
-    for (const element of elements) if (values.size < limit) values.set(toValueKey(element), element);
-  };
   if (isTraceLevelField(field)) {
     const traces = searchTraces(stage, { time, limit: Infinity }, options, function* (_, sets) {
       for (const { spans } of sets)
         for (const treeSpan of spans) {
           yield;
-          add(readValues(createContext(treeSpan.slice, treeSpan)));
+          values.addAll(readValues(createContext(treeSpan.slice, treeSpan)));
         }
     });
     let step = await traces.next();
-    while (step.done !== true && values.size < limit) step = await traces.next();
+    while (step.done !== true && !values.isFull) step = await traces.next();
     if (step.done !== true) onPartial?.('limit');
     else if (step.value.searchedToNs !== null) onPartial?.('time');
     await traces.return({ searchedToNs: null });
-    return [...values.values()];
+    return values.list();
   }
   const aggregator: Aggregator<null, Group & { readonly elements: readonly Scalar[] }> = {
-    projection: toProjection([field]),
+    projection: toValueProjection(field, stage.expression),
     scopeKeys: listScopeKeys([field]),
     measure: 'count',
     spanCount: 0,
     classify(spans) {
       if (spans.kind === 'series') return needsSpans;
+      if (values.isFull) return null;
       const { scope, bytes, fields } = spans;
       const elements = readValues(createContext({ scope, bytes, start: fields.start, end: fields.end }));
       return { key: JSON.stringify(elements.map(toValueKey)), elements };
     },
-    add: ({ elements }) => add(elements),
+    add: ({ elements }) => values.addAll(elements),
     result: () => null,
   };
-  let groupCount = 0;
-  const { searchedToNs } = await scanSpans(
+  const subject = { kind: 'values', field } as const;
+  const visitedRecords = buildLogRecordCondition([field]);
+  const { gap } = await scanTags(
     {
       condition: { kind: 'and', operands: [condition, ...buildExistenceConditions(field)] },
       time,
-      visitedRecords: buildLogRecordCondition([field]),
+      windows: options.windows(time),
+      contents: condition === everySpan && visitedRecords === undefined ? 'spans' : 'joined',
+      visitedRecords,
+      subject: condition === everySpan && hasDictionary(subject) ? subject : null,
+      tags: values,
+      sink: new AggregatorSink(aggregator, toSingleStepGrid(time)),
+      maxGroups,
     },
     options,
-    new AggregatorSink(aggregator, toSingleStepGrid(time)),
-    () => {
-      groupCount += 1;
-      return groupCount >= maxGroups || values.size >= limit;
-    },
   );
-  if (searchedToNs !== null) onPartial?.('time');
-  else if (values.size >= limit) onPartial?.('limit');
-  else if (groupCount >= maxGroups) onPartial?.('sample');
-  return [...values.values()];
+  if (gap !== null) onPartial?.(gap);
+  return values.list();
 }
 
 /**
- * Reads service or span names from the window summaries, which hold only `prefixes` of long span names. Returns null if
- * the summaries cannot provide the result.
+ * A partial span has all values of one attribute in its events and links, but does not relate them to other attributes.
+ * That suffices unless the filter selects some of the events or links.
+ */
+function toValueProjection(field: TraceqlField, filter: Expression): SpanProjection | null {
+  const level = getEventOrLinkLevel(field);
+  if (level === null) return toProjection([field]);
+  if (listFields(filter).some((tested) => getEventOrLinkLevel(tested) === level)) return null;
+  if (field.kind === 'attribute') return { attributeKeys: [field.name] };
+  return field.name === 'event:name' ? { attributeKeys: [eventNameKey] } : null;
+}
+
+/**
+ * Reads service or span names from the dictionaries of runs if there is no condition, and otherwise from the window
+ * summaries, which hold only `prefixes` of long span names. Returns null if the summaries cannot provide the result.
  */
 async function listValuesFromLabels(
-  { field, condition, time, onPartial }: TagValuesRequest,
+  { field, condition, time, limit, onPartial }: TagValuesRequest,
   options: SearchOptions,
-): Promise<{ readonly names: ReadonlySet<string>; readonly prefixes: ReadonlySet<string> } | null> {
+): Promise<{ readonly names: TagSet; readonly prefixes: ReadonlySet<string> } | null> {
   const readName = createLabelReader(field);
   if (readName === null) return null;
   const { evaluate: evaluateLabels } = compilePruner(condition);
-  const [names, prefixes] = [new Set<string>(), new Set<string>()];
-  for (const window of options.windows(time).toReversed()) {
+  // One more name reveals that the limit was exceeded.
+  const names = new TagSet(limit + 1);
+  const prefixes = new Set<string>();
+  const windows = options.windows(time);
+  const coverage = new DictionaryCoverage(names);
+  if (condition === everySpan) {
+    // Summaries describe whole windows, and only the services of resources.
+    const { dispatcher } = new SpanScan(options, everySpan, extendToWindows(time, options));
+    const labelField: TraceqlField = field.kind === 'attribute' ? { ...field, level: 'resource' } : field;
+    await coverage.read({ kind: 'values', field: labelField }, windows, dispatcher, options.deadlineMs);
+  }
+  for (const window of windows.toReversed()) {
+    if (coverage.coversWindow(window)) continue;
     if (await window.hasDeletedSpans()) return null;
     if (options.clock.monotonicMs() >= options.deadlineMs) {
       onPartial?.('time');
@@ -167,8 +194,10 @@ async function listValuesFromLabels(
       const isMet = evaluateLabels(labels);
       if (isMet === null) return null;
       const name = isMet ? readName(labels) : null;
-      if (name !== null) (labels.isTruncated && field.kind === 'intrinsic' ? prefixes : names).add(name);
-      else if (isMet) onPartial?.('limit');
+      if (name === null) {
+        if (isMet) onPartial?.('limit');
+      } else if (labels.isTruncated && field.kind === 'intrinsic') prefixes.add(name);
+      else names.addAll([name]);
     }
   }
   return { names, prefixes };

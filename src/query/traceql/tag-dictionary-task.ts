@@ -1,0 +1,239 @@
+/**
+ * Lists tag names or tag values from the scopes and dictionaries of runs (see store/runs/run-dictionaries.ts), at a cost
+ * that does not depend on their number of spans. A *tag* is a qualified name or a value.
+ *
+ * A dictionary proves that a client may see a tag only if every span of one of its parts is visible, in the time range
+ * and not deleted. Other tags are *candidates*, which only a scan of the run's spans can confirm.
+ */
+import { eventNameKey } from '../../otlp/constants.ts';
+import { decodeLatin1 } from '../../otlp/encoded-fields.ts';
+import { decodeAttributeValue } from '../../otlp/read-trace.ts';
+import { getResourceAttributes, readServiceName, readStringAttribute } from '../../otlp/span-fields.ts';
+import { nameTag } from '../../otlp/span-tags.ts';
+import type { WaitingJob } from '../../platform/waiting-job.ts';
+import type { BlockScope } from '../../store/blocks/scope-table.ts';
+import { createBitSet, Dictionary } from '../../store/runs/run-dictionaries.ts';
+import { qualifyName } from '../../store/segments/name-column.ts';
+import { runColumns, toAttributeColumn, toDictionaryColumn, toTagColumn } from '../../store/segments/run-columns.ts';
+import { decodeUtf8 } from '../filter/string-predicates.ts';
+import { isIndexUnusable, RunSession } from '../tasks/run-session.ts';
+import type { RunTask } from '../tasks/scan-protocol.ts';
+import { Kernel } from '../vector/kernel.ts';
+import { ColumnUnavailableError } from '../vector/part.ts';
+import type { RunReader } from '../vector/run-batch.ts';
+import { Visibility } from '../visibility.ts';
+import { getEventOrLinkLevel, isTraceLevelField, type Scalar, type TraceqlField } from './ast.ts';
+import { createContext, createContextExpander, evaluateExpression, toElements, toTraceqlValue } from './evaluate.ts';
+import { listScopeNames } from './tag-names-task.ts';
+
+export type TagSubject = { readonly kind: 'names' } | { readonly kind: 'values'; readonly field: TraceqlField };
+
+interface DictionaryParams {
+  readonly subject: TagSubject;
+  /** Per run: whether all of its spans start in the time range, and none has expired. */
+  readonly areInRange: readonly boolean[];
+  /** The task reads no further run once it has this many tags. */
+  readonly limit: number;
+}
+
+export interface DictionaryTags {
+  readonly tags: ReadonlySet<Scalar>;
+  /** Per run: its candidates that are not among `tags`, or null if they are unknown. */
+  readonly candidates: readonly (readonly Scalar[] | null)[];
+  /** The number of spans that `tags` covers. */
+  readonly spanCount: number;
+}
+
+/** Where a run has the tags of a subject. */
+interface TagSource {
+  readonly readScope: (scope: BlockScope) => readonly Scalar[];
+  /** Null if only scopes have tags. */
+  readonly column: string | null;
+  readonly readItem: (item: Buffer) => readonly Scalar[];
+  /** The column's tags exist only in runs with this qualified name. Null if there is no such name. */
+  readonly requiredName: string | null;
+  /** Whether a span with the attribute hides the value of its resource. */
+  readonly overridesScope: boolean;
+}
+
+const noBytes = new Uint8Array(0);
+const emptyScope: BlockScope = { resourceBytes: noBytes, scopeBytes: noBytes };
+
+/** Returns null if the runs have no dictionary for the subject. */
+function findSource(subject: TagSubject): TagSource | null {
+  const base = { readScope: () => [], column: null, readItem: () => [], requiredName: null, overridesScope: false };
+  if (subject.kind === 'names')
+    return { ...base, readScope: listScopeNames, column: runColumns.nameSets, readItem: (item) => [item.toString()] };
+  const { field } = subject;
+  if (isTraceLevelField(field) || getEventOrLinkLevel(field) === 'link') return null;
+  const expand = createContextExpander([field]);
+  const evaluate = (scope: BlockScope, bytes: Uint8Array): Scalar[] =>
+    [...expand(createContext({ scope, bytes, start: 0, end: bytes.length }))].flatMap((context) =>
+      toElements(evaluateExpression(field, context)),
+    );
+  const readItem = (item: Buffer): Scalar[] => evaluate(emptyScope, item);
+  const inScope: TagSource = {
+    ...base,
+    readScope: ({ scopeBytes }) => evaluate({ resourceBytes: noBytes, scopeBytes }, noBytes),
+  };
+  if (field.kind === 'intrinsic') {
+    if (field.name === 'name') return { ...base, column: toTagColumn(nameTag), readItem };
+    if (field.name === 'event:name') return { ...base, column: toAttributeColumn(Buffer.from(eventNameKey)), readItem };
+    return field.name.startsWith('instrumentation:') ? inScope : null;
+  }
+  const { level, name } = field;
+  const key = Buffer.from(name);
+  const readScope = ({ resourceBytes }: BlockScope): readonly Scalar[] => readResourceValues(resourceBytes, key);
+  if (level === 'instrumentation') return inScope;
+  if (level === 'resource' && name === 'service.name')
+    return { ...base, readScope: ({ resourceBytes }) => [decodeUtf8(readServiceName(resourceBytes))] };
+  if (level === 'resource') return { ...base, readScope };
+  const requiredName = qualifyName(level === 'event' ? 'event' : 'span', name);
+  const inColumn = { ...base, column: toAttributeColumn(key), readItem, requiredName };
+  return level === '' ? { ...inColumn, readScope, overridesScope: true } : inColumn;
+}
+
+export const hasDictionary = (subject: TagSubject): boolean => findSource(subject) !== null;
+
+/** Decodes only one attribute, because a resource has dozens. If a key occurs twice, the last value wins. */
+function readResourceValues(resourceBytes: Uint8Array, key: Buffer): readonly Scalar[] {
+  const { length, start, end } = getResourceAttributes(resourceBytes);
+  for (let index = length - 1; index >= 0; index -= 1) {
+    const attributeStart = start[index] as number;
+    const attributeEnd = end[index] as number;
+    if (key.equals(readStringAttribute(resourceBytes, attributeStart, attributeEnd).key))
+      return toElements(toTraceqlValue(decodeAttributeValue(resourceBytes, attributeStart, attributeEnd)));
+  }
+  return [];
+}
+
+/** A scope or an item, which the task decodes once. */
+interface TagHolder {
+  readonly tags: readonly Scalar[];
+  isListed: boolean;
+}
+
+class DictionaryReader {
+  readonly tags = new Set<Scalar>();
+  spanCount = 0;
+  readonly #source: TagSource;
+  readonly #visibility: Visibility;
+  /** Null for a hidden scope. */
+  readonly #scopes = new Map<BlockScope, TagHolder | null>();
+  readonly #items = new Map<string, TagHolder>();
+
+  constructor(source: TagSource, visibility: Visibility) {
+    this.#source = source;
+    this.#visibility = visibility;
+  }
+
+  /** Returns the run's candidates. `isWhole` means that only visibility can exclude a span of the run. */
+  *read(kernel: Kernel, run: RunReader, isWhole: boolean): WaitingJob<Set<TagHolder>> {
+    const { scopes, directory } = yield* run.readHeader();
+    const { parts, uncoveredEntries } = directory.layout;
+    if (uncoveredEntries.length > 0) throw new ColumnUnavailableError();
+    const dictionary = yield* this.#findDictionary(kernel, run);
+    const areScopesProven = isWhole && !(this.#source.overridesScope && dictionary !== null);
+    const candidates = new Set<TagHolder>();
+    const provenParts: number[] = [];
+    const otherParts: number[] = [];
+    for (const [part, partScopes] of scopes.entries()) {
+      const visibleCount = this.#addScopes(partScopes, areScopesProven ? null : candidates);
+      if (visibleCount > 0) (isWhole && visibleCount === partScopes.length ? provenParts : otherParts).push(part);
+    }
+    for (const part of provenParts) this.spanCount += parts[part]?.slotCount ?? 0;
+    if (dictionary === null) return candidates;
+    yield;
+    for (const item of dictionary.listItems(createBitSet(provenParts, parts.length))) this.#list(this.#decode(item));
+    if (otherParts.length > 0)
+      for (const item of dictionary.listItems(createBitSet(otherParts, parts.length)))
+        candidates.add(this.#decode(item));
+    return candidates;
+  }
+
+  /** Lists the tags of the visible scopes, unless they are only `candidates`. Returns the number of those scopes. */
+  #addScopes(scopes: readonly BlockScope[], candidates: Set<TagHolder> | null): number {
+    let visibleCount = 0;
+    for (const scope of scopes) {
+      const holder = this.#scopes.getOrInsertComputed(scope, this.#describeScope);
+      if (holder === null) continue;
+      visibleCount += 1;
+      if (candidates === null) this.#list(holder);
+      else candidates.add(holder);
+    }
+    return visibleCount;
+  }
+
+  readonly #describeScope = (scope: BlockScope): TagHolder | null =>
+    this.#visibility.allowsScope(scope) ? { tags: this.#source.readScope(scope), isListed: false } : null;
+
+  readonly #describeItem = (item: string): TagHolder => ({
+    tags: this.#source.readItem(Buffer.from(item, 'latin1')),
+    isListed: false,
+  });
+
+  #decode(item: string): TagHolder {
+    return this.#items.getOrInsertComputed(item, this.#describeItem);
+  }
+
+  #list(holder: TagHolder): void {
+    if (holder.isListed) return;
+    holder.isListed = true;
+    for (const tag of holder.tags) this.tags.add(tag);
+  }
+
+  /** Returns null if the spans of the run have no tags. */
+  *#findDictionary(kernel: Kernel, run: RunReader): WaitingJob<Dictionary | null> {
+    const { column, requiredName } = this.#source;
+    if (column === null) return null;
+    const dictionary = yield* readDictionary(kernel, run, column);
+    if (dictionary !== null) return dictionary;
+    const names = requiredName === null ? null : yield* readDictionary(kernel, run, runColumns.nameSets);
+    const { parts } = run.directory.layout;
+    const items = names?.listItems(createBitSet(parts.keys(), parts.length));
+    if (items?.includes(decodeLatin1(Buffer.from(requiredName ?? ''))) !== false) throw new ColumnUnavailableError();
+    return null;
+  }
+}
+
+/** The result is valid until the kernel's next allocation. */
+function* readDictionary(kernel: Kernel, run: RunReader, column: string): WaitingJob<Dictionary | null> {
+  const dictionaryColumn = toDictionaryColumn(column);
+  if (run.directory.listSections(dictionaryColumn) === null) return null;
+  const section = yield* run.readSection(kernel, dictionaryColumn, 0);
+  const partCount = run.directory.layout.parts.length;
+  return section && new Dictionary(kernel.bytes.subarray(section.start, section.end), partCount);
+}
+
+export const tagDictionaryTask: RunTask<DictionaryParams, DictionaryTags> = {
+  name: 'tag-dictionaries',
+  run: (input, context) =>
+    Kernel.lend(function* (kernel) {
+      const { spec, runs, params, tombstoneIndex } = input;
+      const session = new RunSession(input, context);
+      const source = findSource(params.subject) as TagSource;
+      const reader = new DictionaryReader(source, Visibility.fromPortable(spec.visibility));
+      // With the directories of all runs, one exchange fetches their dictionaries, which are stored as part 0.
+      const layouts = yield* session.readLayouts();
+      for (const [position, run] of session.batch.runs.entries()) if (layouts[position] !== null) run.candidates = [0];
+      const holdersByRun: (Set<TagHolder> | null)[] = runs.map(() => null);
+      const mark = kernel.op.markScratch();
+      for (const [position, run] of session.batch.runs.entries()) {
+        if (run.isClosed || reader.tags.size >= params.limit) continue;
+        const hasNoDeletions = tombstoneIndex === null || runs[position]?.isPurged === true;
+        const isWhole = hasNoDeletions && params.areInRange[position] === true;
+        try {
+          holdersByRun[position] = yield* reader.read(kernel, run, isWhole);
+        } catch (error) {
+          if (!isIndexUnusable(error)) throw error;
+        }
+        run.close();
+        kernel.op.releaseScratch(mark);
+      }
+      const { tags, spanCount } = reader;
+      const listCandidates = (holders: Set<TagHolder>): Scalar[] => [
+        ...new Set(holders.values().flatMap((holder) => (holder.isListed ? [] : holder.tags))).difference(tags),
+      ];
+      return { tags, candidates: holdersByRun.map((holders) => holders && listCandidates(holders)), spanCount };
+    }),
+};
