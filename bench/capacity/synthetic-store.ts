@@ -141,7 +141,7 @@ function* generateIndex(windowCount: number): Generator<KeyValueOperation, void,
     const stats = { bytes: unpackedBytesPerSpan * spansPerWindow, timeMs: getTimeMs(last) };
     const window = new records.StoredWindow(number, { first, last, stats, filter, buckets });
     const times = { near: { min: getTimeMs(first), max: stats.timeMs }, far: emptyTimeRange };
-    yield { type: 'put', key: records.windowKey(number), value: window.encode({ hasRollups: true }) };
+    yield { type: 'put', key: records.windowKey(number), value: window.encode({ hasRollups: true, rollupFormat: 2 }) };
     yield createPutRecord(records.timesKey(number), records.encodeTimes(times));
     yield createPutRecord(records.duplicatesKey(number), encodeDuplicateMarks([]));
     yield createPutRecord(records.bucketKey(number, 0), encodePostings(postings, first));

@@ -19,6 +19,7 @@ import { getEntryStats } from '../store/log/entry.ts';
 import type { HardState } from '../store/log/hard-state.ts';
 import { LogMetadataTracker, toStoredMetadata } from '../store/log/log-metadata.ts';
 import type { ExpiryMarkers } from '../store/index/expiry-markers.ts';
+import { selectRollupFormat } from '../store/index/window-rollups.ts';
 import { TraceIndex, type TraceIndexOptions } from '../store/index/trace-index.ts';
 import { openIndexStore } from '../store/index/trace-indexer.ts';
 import { readStoredHardState } from './stored-state.ts';
@@ -75,7 +76,7 @@ export async function reindexDirectory(options: ReindexOptions): Promise<Reindex
 
 async function replayLog(
   log: BlockLog,
-  { incarnation, commit }: HardState,
+  { incarnation, commit, formatLevel }: HardState,
   { platform, onProgress, shouldStop, batchSize = Infinity, markers, indexOptions }: ReindexOptions,
 ): Promise<ReindexResult> {
   const { disk, clock, executor, codec } = platform;
@@ -92,6 +93,7 @@ async function replayLog(
     codec,
     clusterId,
     incarnation,
+    getRollupFormat: () => selectRollupFormat({ formatLevel }),
     metadata: (lastIndex) => toStoredMetadata(metadata.snapshotAt(lastIndex)),
   });
   const shouldCloseWindowBefore = createWindowSplitter();

@@ -220,7 +220,7 @@ export class DigestService {
       const window = await rebuildWindow(range, { platform, entries: { readRange }, base, postings: [] });
       for (const { fingerprint, indices } of window.postings())
         for (const block of indices) digest.add(fingerprint, block);
-      await executor.run(digest.addRollups(window.snapshotRollups()()));
+      await executor.run(digest.addRollups(window.snapshotRollups()().expand()));
       this.#progressAtMs = platform.clock.monotonicMs();
     }
     return digest;

@@ -25,6 +25,7 @@ import {
 } from '../raft/types.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
 import { TraceIndexer } from '../store/index/trace-indexer.ts';
+import { selectRollupFormat } from '../store/index/window-rollups.ts';
 import type { ArchiveJournal } from '../store/log/archive-journal.ts';
 import type { BlockLog } from '../store/log/block-log.ts';
 import type { HardStateFile } from '../store/log/hard-state.ts';
@@ -337,6 +338,7 @@ export class LogGroup {
       incarnation: hardState.state?.incarnation ?? '',
       flushEntries: limits.indexFlushEntries,
       metadata,
+      getRollupFormat: () => selectRollupFormat(hardState.state),
       getWindowBounds: () =>
         computeWindowBounds(group?.expiry.expectedLimits ?? retention, limits.retentionWindowBytesMin),
     });

@@ -53,3 +53,10 @@ export class UnsupportedFormatError extends Error {
     super(`${location} was written by a newer version (${format}): start ${requiredVersion}`);
   }
 }
+
+/** Receives corruption that shows only after a record has been read, because parts of it are decoded on first use. */
+export type CorruptionHandler = (error: CorruptionError) => never;
+
+export const throwCorruption: CorruptionHandler = (error) => {
+  throw error;
+};

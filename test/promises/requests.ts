@@ -63,13 +63,16 @@ export const queriesByRoute: Readonly<Record<string, readonly string[]>> = {
   '/api/v1/usage': [`by=agent&q=&${rangeParams}`],
   '/api/v1/prices': ['model=opal-4'],
   '/api/v1/usual': [`q=service:payment&${rangeParams}`, `at=${nowMs}`],
-  '/api/v1/services': [rangeParams, `${rangeParams}&by=address`],
+  '/api/v1/services': [rangeParams, `${rangeParams}&by=address`, `${rangeParams}&namesOnly=true`],
   '/api/v1/services/:service/red': [
     `${rangeParams}&by=operation`,
     `${rangeParams}&by=call`,
     `${rangeParams}&by=version`,
+    `${rangeParams}&namesOnly=true`,
   ],
-  '/api/v1/services/red': ['operation', 'call', 'version'].map((by) => `${rangeParams}&service=payment&by=${by}`),
+  '/api/v1/services/red': ['operation', 'call', 'version'].map(
+    (by) => `${rangeParams}&service=payment&by=${by}&namesOnly=false`,
+  ),
   '/api/v1/services/:service/operations': [rangeParams],
   '/api/v1/attributes': [rangeParams, `${rangeParams}&service=payment`],
   '/api/v1/attributes/values': [`${rangeParams}&key=service.name&service=payment&prefix=&limit=9`],

@@ -12,12 +12,13 @@ export function getRollupWindows(node: IndexedNode, readCounts: { hours: number;
   const windows = node.indexer.getSearchableWindowsAfter(node.base).toReversed();
   const segments = new SegmentCache(limits.columnCacheBytesMin);
   const rollupsByHour = new Map<object, HourlyRollups>();
-  const getHourlyRollups = ({ ref, rollups }: SearchableHour): HourlyRollups => {
+  const getHourlyRollups = ({ ref, rollups, totals }: SearchableHour): HourlyRollups => {
     const hour = rollupsByHour.get(ref) ?? {
       readRollups: () => {
         readCounts.hours += 1;
         return rollups(unlimited);
       },
+      readTotals: () => totals(unlimited),
     };
     rollupsByHour.set(ref, hour);
     return hour;
@@ -29,6 +30,7 @@ export function getRollupWindows(node: IndexedNode, readCounts: { hours: number;
     segments,
     readDuplicates: readNoDuplicates,
     readRollups: () => window.rollups(unlimited),
+    readTotals: () => window.totals(unlimited),
     summary: () => window.summary(unlimited),
     filterShard: (shard) => window.filterShard(shard, unlimited),
     read: (index) => {

@@ -71,11 +71,7 @@ interface KnownNames {
 type Lookback = { readonly lastMs: number; readonly nowMs: number };
 
 async function listServiceNames({ statistics }: TraceReadApi, { lastMs, nowMs }: Lookback): Promise<KnownNames> {
-  const { result, gaps } = await statistics.computeCallRates(
-    null,
-    createSingleStep(nowMs - lastMs, nowMs),
-    serviceGrouping,
-  );
+  const { result, gaps } = await statistics.listSeries(null, createSingleStep(nowMs - lastMs, nowMs), serviceGrouping);
   return {
     names: result.series.map(({ name }) => name),
     isComplete: result.summarisedFrom === null && !result.more && gaps.every(isPermanentGap),

@@ -8,6 +8,7 @@ import {
   addressGrouping,
   createCallGrouping,
   createOperationGrouping,
+  type Grouping,
   serviceGrouping,
   createVersionGrouping,
   type CallSeries,
@@ -54,14 +55,8 @@ export async function statisticsRoutes(
 
   serveStatistics(
     routes.listServices,
-    (statistics, { query, nowMs }) => {
-      const grouping = { service: serviceGrouping, address: addressGrouping }[query.by];
-      return statistics.computeCallRates(
-        query.consistency,
-        resolveChartSteps(query, resolveAggregationRange(query, nowMs)),
-        grouping,
-      );
-    },
+    (statistics, input) =>
+      readRates(statistics, { service: serviceGrouping, address: addressGrouping }[input.query.by], input),
     formatSeries,
   );
   serveStatistics(
@@ -129,19 +124,29 @@ const resolveChartSteps: typeof resolveSteps = (query, range) => ({
 function readServiceRates(
   statistics: TraceReadApi['statistics'],
   service: string,
-  { query, nowMs }: Pick<RouteInput<typeof routes.getServiceRates>, 'query' | 'nowMs'>,
+  input: Pick<RouteInput<typeof routes.getServiceRates>, 'query' | 'nowMs'>,
 ): Promise<AggregationResult<object>> {
   const grouping = {
     operation: createOperationGrouping,
     call: createCallGrouping,
     service: createSingleServiceGrouping,
     version: createVersionGrouping,
-  }[query.by](service);
-  return statistics.computeCallRates(
-    query.consistency,
-    resolveChartSteps(query, resolveAggregationRange(query, nowMs)),
-    grouping,
-  );
+  }[input.query.by](service);
+  return readRates(statistics, grouping, input);
+}
+
+function readRates(
+  statistics: TraceReadApi['statistics'],
+  grouping: Grouping,
+  {
+    query,
+    nowMs,
+  }: { readonly query: Omit<RouteInput<typeof routes.listServices>['query'], 'by'>; readonly nowMs: number },
+): Promise<AggregationResult<object>> {
+  const steps = resolveChartSteps(query, resolveAggregationRange(query, nowMs));
+  return query.namesOnly
+    ? statistics.listSeries(query.consistency, steps, grouping)
+    : statistics.computeCallRates(query.consistency, steps, grouping);
 }
 
 /** Converts a list element to its form in the response. */

@@ -70,12 +70,17 @@ const attributeValuesQuery = {
   limit: listLimit,
   ...timeRange,
 };
+const namesOnly = booleanField(
+  'Omit the durations, and allow the counts to include resent spans. With a single step, this lists the series without reading rollups. Gateways use it to list services and operations.',
+);
+
 const serviceRatesQuery = {
   by: enumField(
     ['operation', 'call', 'service', 'version'],
     'Return a series for each operation, for each operation and called address (`call`), for the whole service, or for each version.',
   ),
   ...timeSeries,
+  namesOnly,
   timeout: queryTimeout,
 };
 
@@ -317,6 +322,7 @@ export const readRoutes = {
     query: {
       by: enumField(['service', 'address'], '`address` returns a series for each service and address that it calls.'),
       ...timeSeries,
+      namesOnly,
       timeout: queryTimeout,
     },
     response: {
@@ -358,7 +364,11 @@ export const readRoutes = {
     summary: 'List the operations of a service',
     params: { service },
     query: timeRange,
-    response: { description: 'The operations, busiest first.', json: 'operationList', headers: readHeaders },
+    response: {
+      description: 'The operations, busiest first. Resent spans count toward that order.',
+      json: 'operationList',
+      headers: readHeaders,
+    },
   },
   listAttributes: {
     ...readDefaults,

@@ -58,6 +58,9 @@ import { computeTraceHistogram, groupTraceSpans } from '../../service/trace-stat
 const maxExactMapSpans = 5_000;
 const maxExactMapTraces = 500;
 
+/** Cells before release 2.0.0 compute the durations too. */
+const namesOnlyParameter = { namesOnly: 'true' } as const;
+
 type NodeStatistics = TraceReadApi['statistics'];
 
 interface CountRequest {
@@ -78,9 +81,16 @@ export function createFederatedStatistics(options: MeasureOptions, searches: Fed
   const statistics: NodeStatistics = {
     computeCallRates: (consistency, steps, grouping) =>
       runAggregation(consistency, (fanOut) => fetchRates(fanOut, steps, grouping)),
+    listSeries: (consistency, steps, grouping) =>
+      runAggregation(consistency, (fanOut) => fetchRates(fanOut, steps, grouping, namesOnlyParameter)),
     listOperations: (consistency, { fromMs, toMs }, service) =>
       runAggregation(consistency, async (fanOut) => {
-        const rates = await fetchRates(fanOut, createSingleStep(fromMs, toMs), createOperationGrouping(service));
+        const rates = await fetchRates(
+          fanOut,
+          createSingleStep(fromMs, toMs),
+          createOperationGrouping(service),
+          namesOnlyParameter,
+        );
         const { series, fromMs: _from, stepMs: _step, counted: _counted, ...rest } = rates;
         return { operations: series.map(({ name, kind }) => ({ name, kind })), ...rest };
       }),
@@ -228,10 +238,16 @@ async function fetchHistogram(fanOut: CellFanOut, steps: TimeSteps, query: Trace
 const countSpans = (responses: readonly SampledCallGraph[]): number =>
   sumCounts(responses.map(({ sample }) => sample.of));
 
-async function fetchRates(fanOut: CellFanOut, steps: TimeSteps, grouping: Grouping): Promise<CallRatesResult> {
+/** `hints` are parameters that only make the request cheaper. */
+async function fetchRates(
+  fanOut: CellFanOut,
+  steps: TimeSteps,
+  grouping: Grouping,
+  hints: CellParameters = {},
+): Promise<CallRatesResult> {
   const { by, service, kinds } = grouping;
   if (service === null) {
-    const newParameters = by === 'address' ? { by } : {};
+    const newParameters = by === 'address' ? { by, ...hints } : hints;
     const rates = await fetchForSteps<CallRatesResult>(fanOut, '/api/v1/services', steps, {}, newParameters);
     return callRateAggregation.merge(rates, { steps, grouping });
   }
@@ -243,7 +259,7 @@ async function fetchRates(fanOut: CellFanOut, steps: TimeSteps, grouping: Groupi
   const results =
     cellBy === 'call'
       ? await fetchForSteps<CallRatesResult>(fanOut, path, steps, parameters, { by: cellBy })
-      : await fetchForSteps<CallRatesResult>(fanOut, path, steps, { ...parameters, by: cellBy });
+      : await fetchForSteps<CallRatesResult>(fanOut, path, steps, { ...parameters, by: cellBy }, hints);
   return callRateAggregation.merge(kinds === undefined ? results : results.map(filterByKind), { steps, grouping });
 
   /** Only per-operation series carry a span kind, which is why they are requested even when grouping by service. */

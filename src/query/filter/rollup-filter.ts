@@ -1,14 +1,15 @@
-/** Evaluates a condition on rollup rows, by their labels and duration buckets. */
+/** Evaluates a condition on rollup rows, by their duration buckets. */
 import { getBucketUpperBoundNs, fineBucketCount } from '../../common/duration-buckets.ts';
-import type { RollupLabels, Rollup, Rollups } from '../../store/blocks/rollups.ts';
+import type { RollupLabels, Rollups } from '../../store/blocks/rollups.ts';
+import type { RowHistogram } from '../../store/index/row-durations.ts';
 import type { DurationBounds, Pruner } from './pruning.ts';
 
 /** True if all spans match, false if none does, and null if the rollup cannot decide. */
 type Verdict = boolean | null;
 
-interface RollupMatch {
-  /** The row without the buckets that cannot match. */
-  readonly row: Rollup;
+interface BucketMatch {
+  /** A copy of the row's histogram, without the buckets that cannot match. */
+  readonly histogram: RowHistogram;
   /** Whether all remaining spans are known to match. */
   readonly isDecided: boolean;
 }
@@ -21,7 +22,6 @@ const boundsByBucket: readonly DurationBounds[] = Array.from({ length: fineBucke
 export class RollupFilter {
   readonly #pruner: Pick<Pruner, 'evaluate'>;
   readonly #labels: readonly (RollupLabels | null)[];
-  readonly #seriesVerdicts: (Verdict | undefined)[] = [];
   readonly #bucketVerdicts = new Map<number, Verdict>();
 
   constructor(pruner: Pick<Pruner, 'evaluate'>, { labels }: Pick<Rollups, 'labels'>) {
@@ -29,38 +29,20 @@ export class RollupFilter {
     this.#labels = labels;
   }
 
-  /** Returns false if the labels rule out all spans of the row. */
-  mayMatch({ series }: Rollup): boolean {
-    return this.#getSeriesVerdict(series) !== false;
-  }
-
-  #getSeriesVerdict(series: number): Verdict {
-    let verdict = this.#seriesVerdicts[series];
-    if (verdict === undefined) this.#seriesVerdicts[series] = verdict = this.#evaluate(series);
-    return verdict;
-  }
-
-  /** Returns null if no span of the row can match. */
-  match(row: Rollup): RollupMatch | null {
-    const { series, buckets, counts } = row;
-    const seriesVerdict = this.#getSeriesVerdict(series);
-    if (seriesVerdict !== null) return seriesVerdict ? { row, isDecided: true } : null;
+  /** For a row of a series that its labels do not decide. Returns null if no span of the row can match. */
+  matchBuckets(series: number, { longestUs, buckets, counts }: RowHistogram): BucketMatch | null {
     const verdicts = Array.from(buckets, (bucket) => this.#evaluateBucket(series, bucket));
     const mayMatch = (_: number, index: number): boolean => verdicts[index] !== false;
-    const filtered = { ...row, buckets: buckets.filter(mayMatch), counts: counts.filter(mayMatch) };
-    return filtered.buckets.length === 0 ? null : { row: filtered, isDecided: !verdicts.includes(null) };
+    const histogram = { longestUs, buckets: buckets.filter(mayMatch), counts: counts.filter(mayMatch) };
+    return histogram.buckets.length === 0 ? null : { histogram, isDecided: !verdicts.includes(null) };
   }
 
   #evaluateBucket(series: number, bucket: number): Verdict {
     const key = series * fineBucketCount + bucket;
     const cached = this.#bucketVerdicts.get(key);
     if (cached !== undefined) return cached;
-    const verdict = this.#evaluate(series, boundsByBucket[bucket]);
+    const verdict = this.#pruner.evaluate(this.#labels[series] ?? null, boundsByBucket[bucket]);
     this.#bucketVerdicts.set(key, verdict);
     return verdict;
-  }
-
-  #evaluate(series: number, durations?: DurationBounds): Verdict {
-    return this.#pruner.evaluate(this.#labels[series] ?? null, durations);
   }
 }

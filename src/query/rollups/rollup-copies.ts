@@ -13,6 +13,7 @@ import type { CandidateBlock } from '../scan/candidate-blocks.ts';
 import { AggregateScan, type ScanRequest } from '../aggregators/aggregate-scan.ts';
 import {
   type Aggregator,
+  createSummary,
   type Group,
   needsSpans,
   type SpanClass,
@@ -83,7 +84,8 @@ class CopyTally implements Aggregator<null> {
       buckets.push(bucket);
       counts.push(count);
     }
-    return { ...row, count: sumCounts(counts), longestNs: roundLongestNs(longestNs, buckets), buckets, counts };
+    const count = sumCounts(counts);
+    return { ...createSummary(), count, longestNs: roundLongestNs(longestNs, buckets), buckets, counts };
   }
 
   result(): null {

@@ -524,6 +524,8 @@ export class Replica {
     if (previousLevel === formatLevel) return;
     this.#lastNotifiedFormatLevel = formatLevel;
     this.#options.logger.info({ level: formatLevel, before: previousLevel }, 'format level raised');
+    // Records whose format follows the hard state must not have to wait for the next entry (see `selectRollupFormat`).
+    this.saveHardState();
     this.#options.onFormatLevelChange(formatLevel);
   }
 

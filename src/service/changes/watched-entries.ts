@@ -120,6 +120,6 @@ async function mayHaveRecentSpans({ times, rollups, stats }: SearchableWindow, n
   });
   if (getStartUpperBound(times, time) === null) return false;
   // A slow clock and a fast one make a window cover the present. After a restart, that takes a while to be corrected.
-  const minutes = needsFarRuns(times) ? (await rollups(unlimited))?.columns.minute : undefined;
+  const minutes = needsFarRuns(times) ? (await rollups(unlimited))?.counts.minute : undefined;
   return minutes === undefined || getStartUpperBound(withFarRuns(times, minutes), time) !== null;
 }

@@ -36,6 +36,13 @@ export interface SummaryRollupColumns {
 /** The columns that rollups need. Only searches use `longest` and `frames`. */
 export type RollupColumns = Omit<SummaryRollupColumns, 'longest' | 'frames'>;
 
+export type LabelColumns = Pick<
+  RollupColumns,
+  'deploymentService' | 'deploymentVersion' | 'deployment' | 'operation' | 'address' | 'bits'
+>;
+
+export type DurationColumns = Pick<RollupColumns, 'longestUs' | 'bucketsEnd' | 'bucket' | 'counts'>;
+
 /** An exclusive upper bound on the minute of any span timestamp. */
 const minuteUpperBound = 2 ** 29;
 const twoPow32 = 2 ** 32;
@@ -140,20 +147,25 @@ function hasValidBuckets(bucketsEnd: Uint32Array, bucket: Uint16Array): boolean 
   return true;
 }
 
-/** Throws `CorruptionError` if an ID or value is out of range. */
-export function validateRollupColumns(columns: RollupColumns, stringCount: number, location: string): void {
-  const { deploymentService, deploymentVersion, deployment, operation, address, series, minute, bucketsEnd, bucket } =
-    columns;
-  const areBelow = (values: Uint16Array | Uint32Array, end: number): boolean => {
-    for (let i = 0; i < values.length; i += 1) if ((values[i] as number) >= end) return false;
-    return true;
-  };
-  const isValid =
+function areBelow(values: Uint32Array, end: number): boolean {
+  for (let i = 0; i < values.length; i += 1) if ((values[i] as number) >= end) return false;
+  return true;
+}
+
+/** Whether all IDs and minutes are in range. */
+export function areRowsValid(columns: Omit<RollupColumns, keyof DurationColumns>, stringCount: number): boolean {
+  const { deploymentService, deploymentVersion, deployment, operation, address, series, minute } = columns;
+  return (
     [deploymentService, deploymentVersion, operation, address].every((values) => areBelow(values, stringCount)) &&
     // The catch-all series has no deployment.
     areBelow(deployment.subarray(1), deploymentService.length) &&
     areBelow(series, deployment.length) &&
-    areBelow(minute, minuteUpperBound) &&
-    hasValidBuckets(bucketsEnd, bucket);
-  if (!isValid) throw new CorruptionError(location, 'invalid rollup rows');
+    areBelow(minute, minuteUpperBound)
+  );
+}
+
+/** Throws `CorruptionError` if an ID or value is out of range. */
+export function validateRollupColumns(columns: RollupColumns, stringCount: number, location: string): void {
+  if (!areRowsValid(columns, stringCount) || !hasValidBuckets(columns.bucketsEnd, columns.bucket))
+    throw new CorruptionError(location, 'invalid rollup rows');
 }

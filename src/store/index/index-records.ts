@@ -47,6 +47,7 @@ import {
   string,
   wholeNumber,
 } from '../shape.ts';
+import type { RollupFormat } from './window-rollups.ts';
 import { storedMetadata } from '../log/log-metadata.ts';
 
 const formatVersion = 1;
@@ -157,6 +158,11 @@ export class StoredWindow {
    * Whether the window's rollups are on disk. If so, a missing rollups record means corruption, never an empty window.
    */
   hasRollups = false;
+  /**
+   * The format of the window's rollups, and of the hourly rollup that is stored with it. Those records state their own
+   * format; this field lets a node find the ones to convert without reading them.
+   */
+  rollupFormat: RollupFormat = 1;
   /** The hourly rollup that includes this window, if any. */
   hour: HourlyRollupRef | null = null;
   duplicates: WindowDuplicates;
@@ -239,16 +245,17 @@ export class StoredWindow {
   /**
    * Encodes the window record:
    *
-   *   checksum | format u8 | has rollups u8 | has rerouted spans u8 | zero u8 | first u64 | last u64 | bytes u64 |
-   *   time u64 | bucket bitmap | Bloom filter
+   *   checksum | format u8 | has rollups u8 | has rerouted spans u8 | rollup format minus one u8 | first u64 |
+   *   last u64 | bytes u64 | time u64 | bucket bitmap | Bloom filter
    */
-  encode({ hasRollups } = { hasRollups: this.hasRollups }): Uint8Array {
+  encode({ hasRollups, rollupFormat }: Pick<StoredWindow, 'hasRollups' | 'rollupFormat'> = this): Uint8Array {
     invariant(this.#bloomFilter !== null, 'the Bloom filter must be loaded to encode a window');
     const record = new Uint8Array(windowHeaderBytes + this.#bucketBitmap.length + this.#bloomFilter.bytes.length);
     const view = toDataView(record);
     view.setUint8(checksumBytes, formatVersion);
     view.setUint8(hasRollupsOffset, Number(hasRollups));
     view.setUint8(hasReroutedSpansOffset, Number(this.reroutedSpans.length > 0));
+    view.setUint8(rollupFormatOffset, rollupFormat - 1);
     setUint64(view, 8, this.first);
     setUint64(view, 16, this.last);
     setUint64(view, 24, this.stats.bytes);
@@ -283,6 +290,7 @@ export class StoredWindow {
     });
     // Version 0.3 always wrote a zero here.
     window.hasRollups = view.getUint8(hasRollupsOffset) === 1;
+    window.rollupFormat = view.getUint8(rollupFormatOffset) === 0 ? 1 : 2;
     const [key, timesRecord] = times === undefined ? [legacyTimesKey(number), legacyTimes] : [timesKey(number), times];
     if (timesRecord !== undefined)
       window.times = decodeTimes(verifyRecord(key, timesRecord, `time range of ${location}`));
@@ -292,6 +300,18 @@ export class StoredWindow {
 
 const hasRollupsOffset = checksumBytes + 1;
 const hasReroutedSpansOffset = checksumBytes + 2;
+const rollupFormatOffset = checksumBytes + 3;
+
+/**
+ * Returns the record at `windowKey` with another rollup format. `StoredWindow.encode` cannot be used for that, because
+ * old windows have dropped their Bloom filter. Throws `CorruptionError`.
+ */
+export function withRollupFormat(number: number, record: Uint8Array | undefined, format: RollupFormat): Uint8Array {
+  const key = windowKey(number);
+  const contents = new Uint8Array(verifyRecord(key, record, `index window ${number}`));
+  contents[rollupFormatOffset - checksumBytes] = format - 1;
+  return addRecordChecksum(key, contents);
+}
 
 /** Whether the record at `windowKey` indicates that there is a record at `reroutedSpansKey`. */
 export const hasReroutedSpans = (record: Uint8Array): boolean => record[hasReroutedSpansOffset] === 1;

@@ -5,6 +5,7 @@
  * - After a failed write, the store accepts no more writes until it is reopened (rule A5 in docs/protocol.md).
  * - The keys of a dropped window are deleted only after all earlier reads under `protect` have finished (rule D3).
  */
+import { QuorateError } from '../../common/errors.ts';
 import type { Codec } from '../../platform/codec.ts';
 import { DiskError } from '../../platform/disk-error.ts';
 import type { KeyValueStore, KeyValueOperation } from '../../platform/key-value.ts';
@@ -25,14 +26,20 @@ export interface IndexStoreOptions extends IndexGcOptions {
 const toCorruptionError = (cause: DiskError): CorruptionError =>
   new CorruptionError('index', `failed to read the store: ${cause.message}`, { cause });
 
+export const createRebuildingError = (): QuorateError =>
+  new QuorateError('not-ready', 'this node is rebuilding its index: retry later or try another node');
+
 export class IndexStore {
   readonly gc: IndexGarbageCollector;
   readonly signatureReader = new SignatureReader((keys) => this.getMany(keys));
   /** The reason why the index must be rebuilt from the log, or null. */
   corruption: string | null = null;
   hasWriteFailed = false;
-  /** Set if dropped windows are unreadable. Lookups still work, but only a rebuild can delete those windows. */
-  gcError: CorruptionError | null = null;
+  /**
+   * Corruption that was found outside a guarded read: in dropped windows, by a background job, or in a part of a record
+   * that is decoded on first use. Other reads still work until the next flush attempt, which starts a rebuild.
+   */
+  pendingCorruption: CorruptionError | null = null;
   readonly #options: IndexStoreOptions;
   #kvStore: Promise<KeyValueStore>;
   #summaryReader: SummaryReader;
@@ -45,7 +52,7 @@ export class IndexStore {
     this.#summaryReader = this.#createSummaryReader();
     this.gc = new IndexGarbageCollector(options, (error) => {
       this.hasWriteFailed = true;
-      if (error instanceof DiskError && error.code === 'damaged') this.gcError = toCorruptionError(error);
+      if (error instanceof DiskError && error.code === 'damaged') this.pendingCorruption = toCorruptionError(error);
     });
   }
 
@@ -58,7 +65,16 @@ export class IndexStore {
   }
 
   #createSummaryReader(): SummaryReader {
-    return new SummaryReader({ codec: this.#options.codec, readRecords: (keys) => this.getMany(keys) });
+    const reader = new SummaryReader({
+      codec: this.#options.codec,
+      readRecords: (keys) => this.getMany(keys),
+      onCorruption: (error) => {
+        // A query can still hold a record of an index that has since been reset.
+        if (reader === this.#summaryReader) this.pendingCorruption = error;
+        throw createRebuildingError();
+      },
+    });
+    return reader;
   }
 
   /** Rejects with `CorruptionError` if the disk fails. */
@@ -118,7 +134,7 @@ export class IndexStore {
     this.#kvStore = this.close().then(destroyStore).then(openStore);
     await this.#kvStore;
     this.hasWriteFailed = false;
-    this.gcError = null;
+    this.pendingCorruption = null;
     this.corruption = null;
   }
 

@@ -282,7 +282,8 @@ function describeReadError(error: unknown): string {
 }
 
 /** The digest is independent of row order, because backfilled blocks are appended last. */
-function digestRollups(rollups: WindowRollups): string {
+function digestRollups(windowRollups: WindowRollups): string {
+  const rollups = windowRollups.expand();
   const digest = new IndexDigest();
   runSync(digest.addRollups(rollups));
   const longestSumUs = rollups.columns.longestUs.reduce((sum, value) => sum + value, 0);

@@ -1,16 +1,20 @@
 /**
  * Computes missing index data in the background. It first backfills summaries and rollups for blocks written by earlier
  * versions, newest first: blocks in memory, then windows on disk. It then builds hourly rollups (hourly-rollups.ts),
- * and writes trace signatures for old windows (trace-signatures.ts).
+ * writes trace signatures for old windows (trace-signatures.ts), and converts rollups to the current format. Finally, it
+ * loads the series totals (series-totals.ts), so that no list of services or operations has to read the disk.
  *
  * - Blocks from version 0.2 have no summary (rule S2 in docs/protocol.md). Searches find their spans immediately, but
  *   must open every such block.
  * - Blocks from version 0.3 have no rollups. Until their window is backfilled, statistics omit their spans and report
  *   the time from which they are complete.
  */
+import { isDeepStrictEqual } from 'node:util';
+import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import { BackgroundJob } from '../../platform/background-job.ts';
+import { unlimited } from '../../platform/semaphore.ts';
 import { Sleeper } from '../../platform/timers.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
@@ -18,8 +22,11 @@ import { Summarizer } from '../blocks/summarizer.ts';
 import type { BlockLog } from '../log/block-log.ts';
 import { loadBlockAggregates } from './rollup-source.ts';
 import { RollupAccumulator } from './rollup-accumulator.ts';
+import type { StoredWindow } from './index-records.ts';
+import type { SearchableWindow } from './searchable-window.ts';
 import type { TraceIndex } from './trace-index.ts';
 import type { WindowInfo } from './window-list.ts';
+import type { RollupFormat } from './window-rollups.ts';
 import { WindowSummary } from './window-summary.ts';
 
 export interface SummaryBackfillOptions {
@@ -29,8 +36,19 @@ export interface SummaryBackfillOptions {
   readonly entries: Pick<BlockLog, 'readRange'>;
   /** Returns the log's base index. All entries through that index have expired. */
   readonly getBaseIndex: () => LogIndex;
+  /** Returns the windows as a query sees them, oldest first, or none during a rebuild. */
+  readonly listWindows: () => readonly SearchableWindow[];
   readonly logger: Logger;
 }
+
+interface IndexState {
+  readonly flushed: TraceIndex['flushed'];
+  readonly baseIndex: LogIndex;
+  readonly rollupFormat: RollupFormat;
+}
+
+/** New windows and hours take precedence over the conversion after this many windows. */
+const conversionsPerRound = 32;
 
 export class SummaryBackfill {
   readonly job: BackgroundJob;
@@ -38,10 +56,10 @@ export class SummaryBackfill {
   readonly #sleeper: Sleeper;
   readonly #summarizer = new Summarizer();
   /**
-   * The most recent flush after which there was no work. Only a flush or a purge creates work for windows on disk, so
-   * remembering it avoids rescanning thousands of windows.
+   * The most recent state in which there was no work. Only a flush, an expiry, a purge or a new rollup format creates
+   * work for windows on disk, so remembering it avoids rescanning thousands of windows.
    */
-  #lastIdleFlush: TraceIndex['flushed'] | undefined;
+  #idleState: IndexState | null = null;
 
   constructor(options: SummaryBackfillOptions) {
     this.#options = options;
@@ -62,13 +80,18 @@ export class SummaryBackfill {
   wake(): void {
     const { index } = this.#options;
     if (this.job.isStopped || this.job.isRunning) return;
-    if (index.flushed === this.#lastIdleFlush && index.updater.nextBlockWithoutRollups === null) return;
+    if (isDeepStrictEqual(this.#state, this.#idleState) && index.updater.nextBlockWithoutRollups === null) return;
     this.job.poll(() => this.#run());
   }
 
   /** Makes the next `wake` check the windows on disk, even if there has been no flush. */
   requestScan(): void {
-    this.#lastIdleFlush = undefined;
+    this.#idleState = null;
+  }
+
+  get #state(): IndexState {
+    const { index, getBaseIndex } = this.#options;
+    return { flushed: index.flushed, baseIndex: getBaseIndex(), rollupFormat: index.updater.rollupFormat };
   }
 
   async #run(): Promise<void> {
@@ -78,15 +101,47 @@ export class SummaryBackfill {
       const window = index.updater.nextUnsummarizedWindow;
       const hour = index.updater.nextHourToRollUp;
       const signatureGroup = index.updater.nextSignatureGroup;
-      if (block === null && window === null && hour === null && signatureGroup === null) {
-        this.#lastIdleFlush = index.flushed;
-        return;
-      }
       if (block !== null) await this.#backfillBlock(block);
       else if (window !== null) await this.#summarizeWindow(window);
       else if (hour !== null) await index.updater.rollUpHour(hour);
       else if (signatureGroup !== null) await index.updater.writeSignatures(signatureGroup);
+      else {
+        const outdatedWindows = index.updater.listWindowsToConvert();
+        if (outdatedWindows.length === 0) {
+          this.#idleState = this.#state;
+          return this.#loadTotals();
+        }
+        await this.#convertRollups(outdatedWindows.slice(0, conversionsPerRound));
+      }
       this.job.recordSuccess();
+    }
+  }
+
+  async #convertRollups(windows: readonly StoredWindow[]): Promise<void> {
+    for (const window of windows) {
+      if (this.job.isStopped) return;
+      await this.#options.index.updater.convertRollups(window);
+      await this.#sleeper.sleep(limits.summaryPauseMs);
+    }
+  }
+
+  /** Loads the totals that a list over all time reads, newest first, as far as they fit into the cache. */
+  async #loadTotals(): Promise<void> {
+    const { index, listWindows, getBaseIndex } = this.#options;
+    const flushedIndex = index.flushed?.applied ?? 0;
+    const baseIndex = getBaseIndex();
+    const storedWindows = listWindows().filter(({ first, last }) => first > baseIndex && last <= flushedIndex);
+    const sources = new Set(storedWindows.toReversed().map((window) => window.hour ?? window));
+    let loadedBytes = 0;
+    try {
+      for (const source of sources) {
+        // Leave room for the next one. Otherwise, every run would read it again.
+        if (this.job.isStopped || loadedBytes > 0.9 * limits.seriesTotalsCacheBytesMax) return;
+        loadedBytes += (await source.totals(unlimited))?.memoryBytes ?? 0;
+      }
+    } catch (error) {
+      // The index is being rebuilt, and the flushes of the rebuild start another run.
+      if (!(error instanceof QuorateError) || error.code !== 'not-ready') throw error;
     }
   }
 

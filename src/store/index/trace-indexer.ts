@@ -29,6 +29,7 @@ import { readIndexedBlock } from '../blocks/indexed-block.ts';
 import { PartialRollupCache } from './partial-rollups.ts';
 import { rebuildWindow } from './window-rebuild.ts';
 import { SummaryBackfill } from './summary-backfill.ts';
+import { createRebuildingError } from './index-store.ts';
 import type { IndexDigest } from './index-digest.ts';
 import { type EntryRange, findFirstEndingAtOrAfter } from '../packs/pack-format.ts';
 import type { ReadGuard, SearchableWindow } from './searchable-window.ts';
@@ -50,6 +51,7 @@ export interface TraceIndexerOptions extends Partial<
     | 'getWindowBounds'
     | 'expiredWindows'
     | 'maxFilterBytes'
+    | 'getRollupFormat'
   >
 > {
   readonly platform: Platform;
@@ -97,7 +99,12 @@ export class TraceIndexer {
     this.#sleeper = new Sleeper(options.platform.clock);
     this.#appliedIndex = applied;
     this.#partialRollups = new PartialRollupCache(options);
-    this.#backfill = new SummaryBackfill({ ...options, index, getBaseIndex: () => this.#base.index });
+    this.#backfill = new SummaryBackfill({
+      ...options,
+      index,
+      getBaseIndex: () => this.#base.index,
+      listWindows: () => (this.#activeRebuild === null ? this.getSearchableWindowsAfter(this.#base.index) : []),
+    });
   }
 
   /**
@@ -266,7 +273,7 @@ export class TraceIndexer {
   /** Scans all windows for entries with a matching fingerprint. Rejects with `not-ready` during a rebuild. */
   findBlocks(predicate: (fingerprint: Fingerprint) => boolean): Promise<LogIndex[]> {
     const abortablePredicate = (fingerprint: Fingerprint): boolean => {
-      if (this.#isStopped) throw this.#createNotReadyError();
+      if (this.#isStopped) throw createRebuildingError();
       return predicate(fingerprint);
     };
     return this.#runGuarded(() => this.#traceIndex.scanner.findBlocks(abortablePredicate));
@@ -278,7 +285,7 @@ export class TraceIndexer {
    * error.
    */
   getSearchableWindowsAfter(afterIndex: LogIndex): readonly SearchableWindow[] {
-    if (this.#activeRebuild !== null) throw this.#createNotReadyError();
+    if (this.#activeRebuild !== null) throw createRebuildingError();
     const lastExcludedIndex = asIndex(Math.max(afterIndex, this.#base.index));
     return this.#traceIndex.getSearchableWindows(this.#readGuard).map((window) => {
       const isFullyIncluded = window.first > lastExcludedIndex;
@@ -292,6 +299,7 @@ export class TraceIndexer {
       return {
         ...window,
         rollups: isFullyIncluded ? window.rollups : readPartialRollups,
+        totals: isFullyIncluded ? window.totals : async () => (await readPartialRollups())?.totals ?? null,
         hasAllRollups: window.hasAllRollups || !isFullyIncluded,
         hour,
       };
@@ -339,7 +347,7 @@ export class TraceIndexer {
         ? readRollups(unlimited)
         : this.#partialRollups.getRange(asIndex(Math.max(first, afterIndex + 1)), lastIndex));
       if (rollups === null) digest.markRollupsIncomplete();
-      else await this.#options.platform.executor.run(digest.addRollups(rollups));
+      else await this.#options.platform.executor.run(digest.addRollups(rollups.expand()));
     }
     return digest;
   }
@@ -349,7 +357,7 @@ export class TraceIndexer {
    * has been reset since `resetCount` was read.
    */
   async #runGuarded<Result>(operation: () => Promise<Result>, resetCount = this.#resetCount): Promise<Result> {
-    if (this.#activeRebuild !== null || resetCount !== this.#resetCount) throw this.#createNotReadyError();
+    if (this.#activeRebuild !== null || resetCount !== this.#resetCount) throw createRebuildingError();
     try {
       const result = await operation();
       if (resetCount === this.#resetCount) return result;
@@ -358,7 +366,7 @@ export class TraceIndexer {
       if (resetCount === this.#resetCount) this.#startRebuild(error.message);
     }
     // The index has been reset in the meantime, so the outcome is not valid for either the old or the new index.
-    throw this.#createNotReadyError();
+    throw createRebuildingError();
   }
 
   /**
@@ -390,12 +398,12 @@ export class TraceIndexer {
   async purgeTraces(blocks: readonly LogIndex[]): Promise<ReadonlyMap<LogIndex, Error>> {
     const { entries, platform } = this.#options;
     this.#partialRollups.clear();
-    if (!this.#canFlush) throw this.#createNotReadyError();
+    if (!this.#canFlush) throw createRebuildingError();
     return this.#runGuarded(async () => {
       const failures = new Map<LogIndex, Error>();
       await this.#traceIndex.flush();
       for (const window of this.#traceIndex.updater.findWindows(blocks)) {
-        if (this.#isStopped) throw this.#createNotReadyError();
+        if (this.#isStopped) throw createRebuildingError();
         const postings = await this.#traceIndex.scanner.readPostings(window);
         if (postings === null) continue;
         const base = this.#base.index;
@@ -417,10 +425,6 @@ export class TraceIndexer {
   /** Call this after the last `purgeTraces` of a purge. Until then, the last purged hour has no hourly rollup. */
   endPurge(): void {
     if (this.#traceIndex.updater.endPurge()) this.#backfill.requestScan();
-  }
-
-  #createNotReadyError(): QuorateError {
-    return new QuorateError('not-ready', 'this node is rebuilding its index: retry later or try another node');
   }
 
   #startRebuild(reason: string): void {

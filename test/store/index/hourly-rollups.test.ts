@@ -28,7 +28,7 @@ test("caps the series for operation names that contain IDs, and keeps each servi
     inHour.map((span, i) => ({ ...span, isOverflow: span.service === 'shop' && Math.floor(i / 2) >= 4_096 })),
   );
   const rollups = accumulator.snapshot()();
-  expect(toRollupCounts(rollups)).toEqual(expected);
+  expect(toRollupCounts(rollups.expand())).toEqual(expected);
   // The catch-all series, the shop's 4,096 series and its overflow series, and the desk's 50 series.
   expect(rollups.labels).toHaveLength(1 + 4_096 + 1 + 50);
 });

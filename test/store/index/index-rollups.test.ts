@@ -6,7 +6,10 @@ import type { Fingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { readIndexedBlock } from '../../../src/store/blocks/indexed-block.ts';
 import { Summarizer } from '../../../src/store/blocks/summarizer.ts';
 import { IndexVerifier } from '../../../src/store/index/index-verifier.ts';
-import { verifyRecord, rollupsKey, addRecordChecksum } from '../../../src/store/index/index-records.ts';
+import { verifyRecord, rollupsKey, addRecordChecksum, summaryKey } from '../../../src/store/index/index-records.ts';
+import type { RollupFormat } from '../../../src/store/index/window-rollups.ts';
+import { decodeCompressed, encodeCompressed, getUint32, setUint32 } from '../../../src/store/record.ts';
+import type { Codec } from '../../../src/platform/codec.ts';
 import { unlimited } from '../../../src/platform/semaphore.ts';
 import { isDeep } from '../../support/depth.ts';
 import { randomExport } from '../blocks/random-spans.ts';
@@ -16,8 +19,8 @@ const lowCardinality = { nowMs, serviceCount: 2, versionCount: 2, operationCount
 /** Windows of a few entries each, flushed as soon as they are full. */
 const smallWindows = { windowBytes: 4_000, flushWindows: 1, flushEntries: 1_000 };
 
-async function startNode(seed: number, entries: number): Promise<IndexedNode> {
-  const node = new IndexedNode(seed, smallWindows);
+async function startNode(seed: number, entries: number, format: RollupFormat = 2): Promise<IndexedNode> {
+  const node = new IndexedNode(seed, { ...smallWindows, getRollupFormat: () => format });
   await node.start();
   for (let i = 0; i < entries; i += 1) await node.append();
   return node;
@@ -185,44 +188,122 @@ test('rollup digests depend on the spans, but not on window boundaries', async (
   expect(digests).not.toContain(rollupDigest);
 });
 
-test('verify reports rollups that are missing or do not match their blocks', async () => {
-  const node = await startNode(11, 10);
-  await flush(node);
-  await node.machine.wait(node.indexer.close());
-  const { platform } = node.machine;
-  const verifyAfter = (corrupt: (store: KeyValueStore) => Promise<void>): Promise<string[]> =>
-    node.machine.run(async () => {
-      const kvStore = await platform.disk.openKeyValue('index');
-      await corrupt(kvStore);
-      const findings: string[] = [];
-      const verifier = await IndexVerifier.open({
-        kvStore,
-        codec: platform.codec,
-        onFinding: ({ where, what }) => findings.push(`${where}: ${what}`),
-      });
-      const summarizer = new Summarizer();
-      for (let index = asIndex(1); index <= node.log.last.index; index = asIndex(index + 1)) {
-        const entry = await node.log.read(index);
-        await verifier?.addEntry(
-          index,
-          entry,
-          readIndexedBlock(entry, { codec: platform.codec, summarizer, alwaysSummarize: true }),
-        );
-      }
-      await kvStore.close();
-      return findings;
+/** Returns the findings of `quorate verify` for the index. */
+function verifyIndex(node: IndexedNode): Promise<string[]> {
+  const { codec } = node.machine.platform;
+  return node.withStoppedIndex(async (kvStore) => {
+    const findings: string[] = [];
+    const verifier = await IndexVerifier.open({
+      kvStore,
+      codec,
+      onFinding: ({ where, what }) => findings.push(`${where}: ${what}`),
     });
-  expect(await verifyAfter(async () => undefined)).toEqual([]);
-  const copyWrongRollups = async (store: KeyValueStore): Promise<void> => {
-    const other = verifyRecord(rollupsKey(1), (await store.get(rollupsKey(1))) ?? new Uint8Array(0), 'window 1');
-    await store.batch([{ type: 'put', key: rollupsKey(0), value: addRecordChecksum(rollupsKey(0), other) }], {
-      sync: true,
-    });
+    const summarizer = new Summarizer();
+    for (let index = asIndex(1); index <= node.log.last.index; index = asIndex(index + 1)) {
+      const entry = await node.log.read(index);
+      await verifier?.addEntry(index, entry, readIndexedBlock(entry, { codec, summarizer, alwaysSummarize: true }));
+    }
+    return findings;
+  });
+}
+
+/** Stores a changed copy of the record at `sourceKey` under `key`, with a valid checksum. */
+function rewriteRecord(
+  node: IndexedNode,
+  key: Uint8Array,
+  change: (record: Uint8Array, codec: Codec) => Uint8Array,
+  sourceKey = key,
+): Promise<void> {
+  return node.withStoppedIndex(async (store) => {
+    const record = change(verifyRecord(sourceKey, await store.get(sourceKey), 'record'), node.machine.platform.codec);
+    await store.batch([{ type: 'put', key, value: addRecordChecksum(key, record) }], { sync: true });
+  });
+}
+
+test.each<RollupFormat>([1, 2])(
+  'verify reports rollups in format %i that are missing or do not match their blocks',
+  async (format) => {
+    const node = await startNode(11, 10, format);
+    await flush(node);
+    expect(await verifyIndex(node)).toEqual([]);
+    await rewriteRecord(node, rollupsKey(0), (record) => record, rollupsKey(1));
+    expect(await verifyIndex(node)).toEqual([
+      'window 0: rollup record does not match the blocks, so statistics are incorrect',
+    ]);
+    await node.withStoppedIndex((store) => store.batch([{ type: 'del', key: rollupsKey(0) }], { sync: true }));
+    expect(await verifyIndex(node)).toEqual(['window 0: rollup record is missing']);
+  },
+);
+
+describe('a malformed part that is decoded only on first use', () => {
+  const headerBytes = 9;
+  /** Replaces the durations of a rollup record in format 2. */
+  const changeDurations =
+    (change: (part: Uint8Array, codec: Codec) => Uint8Array) =>
+    (record: Uint8Array, codec: Codec): Uint8Array => {
+      const countsEnd = headerBytes + getUint32(record, 1);
+      const part = change(record.subarray(countsEnd), codec);
+      const changed = Buffer.concat([record.subarray(0, countsEnd), part]);
+      setUint32(changed, 5, part.length);
+      return changed;
+    };
+  const changeContents =
+    (change: (bytes: Uint8Array) => Uint8Array) =>
+    (part: Uint8Array, codec: Codec): Uint8Array =>
+      encodeCompressed(change(decodeCompressed(part, 2, codec, 'part')), part[0] as number, codec);
+  const changeCounts = (record: Uint8Array, codec: Codec): Uint8Array => {
+    // The span count of the last row comes last.
+    const countsEnd = headerBytes + getUint32(record, 1);
+    const part = changeContents((bytes) => bytes.with(-1, (bytes.at(-1) as number) + 1))(
+      record.subarray(headerBytes, countsEnd),
+      codec,
+    );
+    const changed = Buffer.concat([record.subarray(0, headerBytes), part, record.subarray(countsEnd)]);
+    setUint32(changed, 1, part.length);
+    return changed;
   };
-  expect(await verifyAfter(copyWrongRollups)).toEqual([
-    'window 0: rollup record does not match the blocks, so statistics are incorrect',
-  ]);
-  const deleteRollups = (store: KeyValueStore): Promise<void> =>
-    store.batch([{ type: 'del', key: rollupsKey(0) }], { sync: true });
-  expect(await verifyAfter(deleteRollups)).toEqual(['window 0: rollup record is missing']);
+  const readDigest = (node: IndexedNode): Promise<unknown> => node.indexer.digest(node.base, node.indexer.applied);
+  const readBlocks = async (node: IndexedNode): Promise<unknown> =>
+    (await node.indexer.getSearchableWindowsAfter(node.base)[0]?.summary(unlimited))?.blocks;
+
+  test.each([
+    {
+      name: 'durations that do not decompress',
+      key: rollupsKey(0),
+      change: changeDurations((part) => part.subarray(0, 5)),
+      read: readDigest,
+    },
+    {
+      name: 'truncated durations',
+      key: rollupsKey(0),
+      change: changeDurations(changeContents((bytes) => bytes.subarray(0, -1))),
+      read: readDigest,
+    },
+    {
+      name: 'an invalid histogram',
+      key: rollupsKey(0),
+      change: changeDurations(changeContents((bytes) => bytes.with(-1, 0xff))),
+      read: readDigest,
+    },
+    { name: 'a count that differs from its histogram', key: rollupsKey(0), change: changeCounts, read: readDigest },
+    {
+      name: 'truncated blocks of a summary',
+      key: summaryKey(0),
+      change: changeContents((bytes) => bytes.subarray(0, -12)),
+      read: readBlocks,
+    },
+  ])('$name: verify reports it, and a read starts a rebuild', async ({ key, change, read }) => {
+    const node = await startNode(11, 10);
+    await flush(node);
+    await rewriteRecord(node, key, change);
+    expect(await verifyIndex(node)).toEqual([expect.stringMatching(/^window 0: .* cannot be read/)]);
+    await expect(node.machine.wait(read(node))).rejects.toMatchObject({ code: 'not-ready' });
+    // The replica keeps applying entries until the rebuild starts.
+    await node.append();
+    await node.runBackgroundWork();
+    expect(node.indexer.generation).toBe(1);
+    await node.machine.wait(read(node));
+    expect(await node.readCounts()).toEqual(node.expectedCounts);
+    expect(await verifyIndex(node)).toEqual([]);
+  });
 });

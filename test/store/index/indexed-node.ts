@@ -5,6 +5,7 @@
 import { limits } from '../../../src/common/limits.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
+import type { KeyValueStore } from '../../../src/platform/key-value.ts';
 import { createVoterConfiguration } from '../../../src/raft/configuration.ts';
 import { asIndex, asReplicaId, emptyLog, type LogIndex } from '../../../src/raft/types.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
@@ -13,6 +14,7 @@ import { BlockMerger } from '../../../src/store/blocks/block-merger.ts';
 import type { RollupLabels, Rollups } from '../../../src/store/blocks/rollups.ts';
 import type { SearchableWindow } from '../../../src/store/index/searchable-window.ts';
 import { TraceIndexer, type TraceIndexerOptions } from '../../../src/store/index/trace-indexer.ts';
+import type { WindowRollups } from '../../../src/store/index/window-rollups.ts';
 import { BlockLog } from '../../../src/store/log/block-log.ts';
 import { unlimited } from '../../../src/platform/semaphore.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
@@ -61,8 +63,8 @@ function* toReferenceRollups({ labels, rows }: Rollups): Generator<ReferenceRoll
   }
 }
 
-export const sumRollups = (rollupsList: readonly Rollups[]): RollupCountsByKey =>
-  sumReferenceRollups(rollupsList.flatMap((rows) => [...toReferenceRollups(rows)]));
+export const sumRollups = (rollupsList: readonly WindowRollups[]): RollupCountsByKey =>
+  sumReferenceRollups(rollupsList.flatMap((rollups) => [...toReferenceRollups(rollups.expand())]));
 
 export class IndexedNode {
   readonly machine: SimulatedMachine;
@@ -177,6 +179,22 @@ export class IndexedNode {
       void this.indexer.maybeFlush();
       await scheduler.run({ untilMs: scheduler.nowMs + 1_000, afterEvent: () => false });
     }
+  }
+
+  /** Stops the index, runs `action` on its store, and starts the node again. */
+  async withStoppedIndex<Result>(action: (store: KeyValueStore) => Promise<Result>): Promise<Result> {
+    await this.machine.wait(this.indexer.close());
+    const result = await this.machine.run(async () => {
+      const store = await this.machine.platform.disk.openKeyValue('index');
+      try {
+        return await action(store);
+      } finally {
+        await store.close();
+      }
+    });
+    this.machine.crash('process');
+    await this.start();
+    return result;
   }
 
   /** Trims the log up to and including `index`. */

@@ -12,6 +12,7 @@ test('scans the windows after a flush, not on every wakeup', async () => {
     nextBlockWithoutRollups: null,
     nextUnsummarizedWindow: null,
     nextSignatureGroup: null,
+    listWindowsToConvert: () => [],
     get nextHourToRollUp() {
       scans += 1;
       return hours.at(0) ?? null;
@@ -27,7 +28,13 @@ test('scans the windows after a flush, not on every wakeup', async () => {
       return flushed;
     },
   };
-  const options = { index, platform: new SimulatedMachine(1).platform } as unknown as SummaryBackfillOptions;
+  const { platform } = new SimulatedMachine(1);
+  const options = {
+    index,
+    platform,
+    getBaseIndex: () => 0,
+    listWindows: () => [],
+  } as unknown as SummaryBackfillOptions;
   const backfill = new SummaryBackfill(options);
   const wakeRepeatedly = async (): Promise<void> => {
     for (let i = 0; i < 10; i += 1) {

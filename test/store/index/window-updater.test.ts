@@ -1,12 +1,13 @@
-/** The index's background work during a purge. No rollup may count spans that have been purged from its windows. */
-import { expect, onTestFinished, test, vi } from 'vitest';
+/** The index's background work during a purge. It also converts rollups to a new format. No rollup may count spans that have been purged from its windows. */
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { unlimited } from '../../../src/platform/semaphore.ts';
 import { asIndex, type Entry } from '../../../src/raft/types.ts';
-import type { Rollups } from '../../../src/store/blocks/rollups.ts';
 import { removeTracesSync } from '../../../src/store/blocks/trace-removal.ts';
+import { hourlyRollupsKey, rollupsKey, verifyRecord } from '../../../src/store/index/index-records.ts';
 import type { SearchableHour } from '../../../src/store/index/searchable-window.ts';
 import { SummaryReader } from '../../../src/store/index/summary-reader.ts';
 import type { TraceIndexerOptions } from '../../../src/store/index/trace-indexer.ts';
+import type { RollupFormat, WindowRollups } from '../../../src/store/index/window-rollups.ts';
 import { WindowUpdater } from '../../../src/store/index/window-updater.ts';
 import { withPurgedPayload } from '../../../src/store/log/entry.ts';
 import { simCodec } from '../../sim/platform/codec.ts';
@@ -61,7 +62,7 @@ class PurgingNode extends IndexedNode {
   }
 }
 
-const countSpans = (rollupsList: readonly (Rollups | null)[]): number =>
+const countSpans = (rollupsList: readonly (WindowRollups | null)[]): number =>
   Object.values(sumRollups(rollupsList.filter((rollups) => rollups !== null)))
     .flatMap(({ buckets }) => Object.values(buckets))
     .reduce((sum, count) => sum + count, 0);
@@ -221,6 +222,9 @@ test('an hour is not rolled up after a failed write of one of its purged windows
 test('a query from before the purge gets no hourly rollup, and does not cause a rebuild', async () => {
   const node = await startNode(1);
   await node.runBackgroundWork();
+  // A restart empties the caches.
+  node.machine.crash('process');
+  await node.start();
   const [hour] = node.hours as [SearchableHour];
   const mayRead = Promise.withResolvers<void>();
   const queuedRead = hour.rollups((read) => mayRead.promise.then(read));
@@ -232,4 +236,159 @@ test('a query from before the purge gets no hourly rollup, and does not cause a 
   expect(await node.machine.wait(hour.rollups(unlimited))).toBeNull();
   expect(readHourlyRollups).not.toHaveBeenCalled();
   expect(node.indexer.isRebuilding).toBe(false);
+});
+
+describe('the conversion of rollups', () => {
+  /** A node whose rollup format can be raised. */
+  class UpgradingNode extends PurgingNode {
+    readonly #state: { format: RollupFormat };
+
+    constructor(seed = 1, options: Partial<TraceIndexerOptions> = {}) {
+      const state: { format: RollupFormat } = { format: 1 };
+      super(seed, 1, { ...options, getRollupFormat: () => state.format });
+      this.#state = state;
+    }
+
+    raiseFormat(): void {
+      this.#state.format = 2;
+    }
+
+    /** Writes one closed hour, and one window of the next. */
+    async fill(): Promise<void> {
+      await this.start();
+      await this.appendAndFlush(4);
+      await this.runBackgroundWork();
+    }
+
+    /** Restarts the node, and returns the formats of the records on disk. */
+    readFormats(): Promise<{ windows: number[]; hours: number[] }> {
+      return this.withStoppedIndex(async (store) => {
+        const read = async (toKey: (window: number) => Uint8Array): Promise<number[]> => {
+          const keys = this.exports.map((_, window) => toKey(window));
+          const records = await store.getMany(keys);
+          return keys.flatMap((key, i) => (records[i] && verifyRecord(key, records[i], 'rollups')[0]) ?? []);
+        };
+        return { windows: await read(rollupsKey), hours: await read(hourlyRollupsKey) };
+      });
+    }
+  }
+  const converted = { windows: [2, 2, 2, 2], hours: [2] };
+
+  test('flushes, hourly rollups and purges write format 1 until the format is raised', async () => {
+    const node = new UpgradingNode();
+    await node.fill();
+    await node.machine.wait(node.purge(2));
+    node.indexer.endPurge();
+    await node.runBackgroundWork();
+    expect(await node.readFormats()).toEqual({ windows: [1, 1, 1, 1], hours: [1] });
+  });
+
+  test('an idle node converts each window once, and new windows need no conversion', async () => {
+    const convertRollups = vi.spyOn(WindowUpdater.prototype, 'convertRollups');
+    onTestFinished(() => convertRollups.mockRestore());
+    const node = new UpgradingNode();
+    await node.fill();
+    node.raiseFormat();
+    await node.runBackgroundWork();
+    expect(await node.readFormats()).toEqual(converted);
+    await node.appendAndFlush(3);
+    await node.runBackgroundWork();
+    expect(await node.readFormats()).toEqual({ windows: [2, 2, 2, 2, 2, 2, 2], hours: [2, 2] });
+    expect(convertRollups).toHaveBeenCalledTimes(4);
+    expect(await node.readCounts()).toEqual(node.expectedCounts);
+    await node.expectHoursToMatchWindows();
+  });
+
+  test('resumes after a power failure at any point, with right counts meanwhile', async () => {
+    for (let events = 0, isDone = false; !isDone; events += 1) {
+      const node = new UpgradingNode(events);
+      await node.fill();
+      node.raiseFormat();
+      void node.indexer.maybeFlush();
+      await node.machine.runEvents(events);
+      isDone = events > 0 && node.indexer.jobs.every(({ isRunning }) => !isRunning);
+      await node.crash();
+      expect(await node.readCounts()).toEqual(node.expectedCounts);
+      await node.expectHoursToMatchWindows();
+      await node.runBackgroundWork();
+      expect(await node.readFormats()).toEqual(converted);
+    }
+  });
+
+  test('does not restore the counts of spans that are purged at any point of it', async () => {
+    for (let events = 0, isDone = false; !isDone; events += 1) {
+      const node = new UpgradingNode(events);
+      await node.fill();
+      node.raiseFormat();
+      void node.indexer.maybeFlush();
+      await node.machine.runEvents(events);
+      isDone = events > 0 && node.indexer.jobs.every(({ isRunning }) => !isRunning);
+      // The hourly rollup is stored with the window of entry 3.
+      for (const block of [2, 4]) {
+        await node.machine.wait(node.purge(block));
+        node.exports[block - 1] = [];
+      }
+      node.indexer.endPurge();
+      await node.runBackgroundWork();
+      expect(await node.readFormats()).toEqual(converted);
+      expect(await node.readCounts()).toEqual(node.expectedCounts);
+      await node.expectHoursToMatchWindows();
+    }
+  });
+
+  test('a purge waits for a conversion whose write is in progress', async () => {
+    const node = new UpgradingNode();
+    await node.fill();
+    node.machine.crash('process');
+    const { isWriting, resume } = pauseBackgroundWrites(node);
+    await node.start();
+    node.raiseFormat();
+    void node.indexer.maybeFlush();
+    await node.machine.wait(isWriting);
+    const purge = node.purge(4);
+    node.exports[3] = [];
+    await node.runBackgroundWork();
+    resume();
+    await node.machine.wait(purge);
+    await node.runBackgroundWork();
+    expect(await node.readFormats()).toEqual(converted);
+    expect(await node.readCounts()).toEqual(node.expectedCounts);
+  });
+
+  test('leaves no record behind if windows expire at any point of it', async () => {
+    for (let events = 0, isDone = false; !isDone; events += 1) {
+      const node = new UpgradingNode(events, { expiredWindows: 0 });
+      await node.fill();
+      node.raiseFormat();
+      void node.indexer.maybeFlush();
+      await node.machine.runEvents(events);
+      isDone = events > 0 && node.indexer.jobs.every(({ isRunning }) => !isRunning);
+      await node.trimTo(3);
+      await node.runBackgroundWork();
+      expect(await node.readFormats()).toEqual({ windows: [2], hours: [] });
+    }
+  });
+
+  test('loses nothing if a write fails', async () => {
+    const node = new UpgradingNode();
+    await node.fill();
+    node.raiseFormat();
+    node.machine.disk.failWrites('index', 'io');
+    await node.runBackgroundWork();
+    node.machine.disk.heal();
+    expect(await node.readCounts()).toEqual(node.expectedCounts);
+    await node.crash();
+    await node.runBackgroundWork();
+    expect(await node.readFormats()).toEqual(converted);
+  });
+
+  test('a missing record starts a rebuild of the index', async () => {
+    const node = new UpgradingNode();
+    await node.fill();
+    await node.withStoppedIndex((store) => store.batch([{ type: 'del', key: rollupsKey(1) }], { sync: true }));
+    node.raiseFormat();
+    await node.runBackgroundWork();
+    expect(node.indexer.generation).toBe(1);
+    expect(await node.readCounts()).toEqual(node.expectedCounts);
+  });
 });
