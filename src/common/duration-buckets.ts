@@ -5,7 +5,7 @@
  */
 
 /** The number of bits after a duration's most significant bit that select its bucket. */
-const subBucketBits = 4;
+export const subBucketBits = 4;
 /** The last bucket also holds all longer durations. */
 export const fineBucketCount = 1_024;
 

@@ -173,7 +173,7 @@ export async function tempoMetricRoutes<Reads extends Pick<TraceReadApi, 'search
       if (isLongDefaultStep && (isByMinute || isGateway)) return buildRangeGrid(time, roundUp(stepNs, nsPerHour));
       return buildRangeGrid(time, isByMinute ? roundUp(stepNs, nsPerMinute) : stepNs);
     });
-    return respond(request, reply, metricRequest, formatRangeSeries);
+    return respond(request, reply, metricRequest, createRangeSeriesFormatter());
   });
 
   server.get<CompatibilityRequest>('/api/metrics/query', readRoute, async (request, reply) => {
@@ -274,10 +274,16 @@ const formatLabels = ({ labels }: TimeSeries): object[] =>
 /** Omits a value of zero, as protobuf JSON does. */
 const formatValue = (value: number): object => (value === 0 ? {} : { value: toJsonDouble(value) });
 
-const formatRangeSeries = (series: TimeSeries): object => ({
-  labels: formatLabels(series),
-  samples: series.samples.map(({ atNs, value }) => ({ timestampMs: String(atNs / nsPerMs), ...formatValue(value) })),
-});
+/** A response has up to a million samples, but few timestamps, which the function formats once. */
+function createRangeSeriesFormatter(): (series: TimeSeries) => object {
+  const zeroSamples = new Map<bigint, { readonly timestampMs: string }>();
+  const formatZeroSample = (atNs: bigint) => ({ timestampMs: String(atNs / nsPerMs) });
+  const formatSample = ({ atNs, value }: TimeSeries['samples'][number]): object => {
+    const zeroSample = zeroSamples.getOrInsertComputed(atNs, formatZeroSample);
+    return value === 0 ? zeroSample : { timestampMs: zeroSample.timestampMs, value: toJsonDouble(value) };
+  };
+  return (series) => ({ labels: formatLabels(series), samples: series.samples.map(formatSample) });
+}
 
 const formatInstantSeries = (series: TimeSeries): object => ({
   labels: formatLabels(series),

@@ -14,6 +14,7 @@ import {
   type ClassSummaries,
   countClassSpans,
   summarizeTask,
+  type SummaryOutput,
   type SummaryParams,
   visitSummaries,
 } from './summary-task.ts';
@@ -31,7 +32,7 @@ export function reserveGroups(aggregator: Aggregator<unknown>, sizes: Iterable<r
 
 /** Reuses its buffers, so calls must not overlap. */
 export class AggregatorSink implements SpanSink {
-  readonly columns: ColumnSink<SummaryParams, ClassSummaries> | undefined;
+  readonly columns: ColumnSink<SummaryParams, SummaryOutput> | undefined;
   readonly #aggregator: Aggregator<unknown>;
   readonly #grid: StepGrid;
   readonly #summary = createSummary();
@@ -40,16 +41,16 @@ export class AggregatorSink implements SpanSink {
 
   /** The grid's time range must be that of the scan. */
   constructor(aggregator: Aggregator<unknown>, grid: StepGrid) {
-    const { projection, scopeKeys, measure } = aggregator;
+    const { projection, scopeKeys, measure, resolution = 'fine', amount = null } = aggregator;
     this.#aggregator = aggregator;
     this.#grid = grid;
     if (projection === null) return;
-    const params = { projection, scopeKeys, measure, grid };
+    const params = { projection, scopeKeys, measure, resolution, amount, grid };
     this.columns = { task: summarizeTask, params, merge: (output) => this.#merge(output) };
   }
 
-  #classify(scope: BlockScope, bytes: Buffer, fields: SpanFields): Group | null {
-    const group = this.#aggregator.classify({ kind: 'span', scope, bytes, fields });
+  #classify(scope: BlockScope, bytes: Buffer, fields: SpanFields, hasSummarizedAmount = false): Group | null {
+    const group = this.#aggregator.classify({ kind: 'span', scope, bytes, fields, hasSummarizedAmount });
     invariant(group !== needsSpans, 'an aggregator must be able to classify any span');
     return group;
   }
@@ -70,10 +71,17 @@ export class AggregatorSink implements SpanSink {
     this.#aggregator.add(group, findGridStep(this.#grid, startNs), summary);
   };
 
-  *#merge({ output, firstStep = 0 }: ShiftedOutput<ClassSummaries>): Generator<void, void, void> {
+  *#merge({ output, firstStep = 0 }: ShiftedOutput<SummaryOutput>): Generator<void, void, void> {
+    yield* this.#addSummaries(output.spans, firstStep, false);
+    if (output.amounts !== null) yield* this.#addSummaries(output.amounts, firstStep, true);
+  }
+
+  *#addSummaries(output: ClassSummaries, firstStep: number, hasSummarizedAmount: boolean): Generator<void, void, void> {
     const aggregator = this.#aggregator;
     const groups: (Group | null)[] = [];
-    yield* visitSpanBatch(output.classes, (scope, bytes, fields) => groups.push(this.#classify(scope, bytes, fields)));
+    yield* visitSpanBatch(output.classes, (scope, bytes, fields) =>
+      groups.push(this.#classify(scope, bytes, fields, hasSummarizedAmount)),
+    );
     if (aggregator.reserve !== undefined) {
       const sizes = countClassSpans(output);
       reserveGroups(

@@ -14,7 +14,14 @@ export type SpanClass =
   /** A series of rollups. Its labels are null if it holds the services whose names are too long for the index. */
   | { readonly kind: 'series'; readonly labels: RollupLabels | null }
   /** `fields` describes a span in `bytes`, which may have only the fields in the aggregator's projection. */
-  | { readonly kind: 'span'; readonly scope: BlockScope; readonly bytes: Buffer; readonly fields: SpanFields };
+  | {
+      readonly kind: 'span';
+      readonly scope: BlockScope;
+      readonly bytes: Buffer;
+      readonly fields: SpanFields;
+      /** If true, the span lacks the aggregator's `amount`, whose values are in the summaries instead. */
+      readonly hasSummarizedAmount?: boolean;
+    };
 
 /** Groups with equal keys are interchangeable. */
 export interface Group {
@@ -54,6 +61,21 @@ export const createSummary = (): MutableSummary => ({
 /** What a summary holds besides the count. `entry-times` requires a projection, and excludes rollups and log records. */
 export type Measure = 'count' | 'durations' | 'entry-times';
 
+/** The buckets that an aggregator can tell apart (see common/duration-buckets.ts). It may receive finer ones. */
+export type BucketResolution = 'none' | 'coarse' | 'fine';
+
+/**
+ * An attribute of the span whose values the engine may summarize, in the fields for durations. Otherwise each value would
+ * form a class with each group. That applies to the values in (1, 2^31), whose sums and buckets are exact.
+ */
+export interface SummarizedAmount {
+  readonly key: string;
+  /** The summaries have no exact sums of fractions. */
+  readonly values: 'integers' | 'numbers';
+  /** The fields that `classify` reads besides the attribute. */
+  readonly projection: SpanProjection;
+}
+
 export interface Aggregator<Result, SpanGroup extends Group = Group> {
   /** The fields that `classify` reads. If it is null, each span is assembled and classified, which is much slower. */
   readonly projection: SpanProjection | null;
@@ -63,6 +85,10 @@ export interface Aggregator<Result, SpanGroup extends Group = Group> {
    */
   readonly scopeKeys: readonly string[];
   readonly measure: Measure;
+  /** By default, it is `fine`. */
+  readonly resolution?: BucketResolution;
+  /** Requires a projection, and the measure `count`. */
+  readonly amount?: SummarizedAmount | undefined;
   /** The number of spans counted so far. */
   readonly spanCount: number;
   /** Returns null if the spans do not count. The engine remembers the result, so it must have no side effects. */

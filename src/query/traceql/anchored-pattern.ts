@@ -31,11 +31,16 @@ function parseLiterals(source: string): string[] | null {
   if (values !== undefined) return [source, ...values.split(',')];
   const literals: string[] = [];
   for (const part of source.replace(/^\(([^()?]*)\)$/, '$1').split('|')) {
-    if (!/^(?:[^\\.+*?()[\]{}^$]|\\[^\w\s])*$/u.test(part)) return null;
-    literals.push(part.replaceAll(/\\(.)/gu, '$1'));
+    const literal = parseLiteral(part);
+    if (literal === null) return null;
+    literals.push(literal);
   }
   return literals;
 }
+
+/** Returns the only string that a pattern matches, or null unless it consists of plain and escaped characters. */
+export const parseLiteral = (source: string): string | null =>
+  /^(?:[^\\.+*?()[\]{}^$|]|\\[^\w\s])*$/u.test(source) ? source.replaceAll(/\\(.)/gu, '$1') : null;
 
 export function matchesAnchoredPattern({ literals, compiled }: AnchoredPattern, text: string): boolean {
   return literals === null ? compiled.test(text) : literals.has(text);

@@ -68,14 +68,17 @@ export async function findExemplars(request: ExemplarRequest, view: SearchOption
 /** The groups take turns. Each starts with its peak, and continues with steps that are spread evenly over time. */
 function listTargets(series: readonly TimeSeries[], limit: number): Target[] {
   const queues = Array.from(Map.groupBy(series, ({ labels }) => toGroupKey(labels)).values(), (group) => {
-    const samples = group.flatMap((member) => member.samples.filter(({ value }) => value !== 0));
-    const peak = samples.reduce((a, b) => (a === undefined || b.value > a.value ? b : a), samples[0]);
-    return peak === undefined ? [] : [{ group, samples, peak }];
+    let peak: TimeSeries['samples'][number] | undefined;
+    for (const { samples } of group)
+      for (const sample of samples)
+        if (sample.value !== 0 && (peak === undefined || sample.value > peak.value)) peak = sample;
+    return peak === undefined ? [] : [{ group, peak }];
   })
     .flat()
     .toSorted((a, b) => b.peak.value - a.peak.value)
     .slice(0, limit)
-    .map(({ group, samples, peak }, position) => {
+    .map(({ group, peak }, position) => {
+      const samples = group.flatMap((member) => member.samples.filter(({ value }) => value !== 0));
       const times = [...new Set(samples.map(({ atNs }) => atNs))].filter((atNs) => atNs !== peak.atNs);
       const spread = listInSpreadOrder(times.toSorted((a, b) => Number(a - b)));
       // The rotation keeps the exemplars of different groups from lining up.

@@ -3,10 +3,12 @@ import type { RollupLabels } from '../../store/blocks/rollups.ts';
 import type { SpanProjection } from '../../store/segments/class-column.ts';
 import {
   type Aggregator,
+  type BucketResolution,
   type Group,
   needsSpans,
   type SpanClass,
   type SpanSummary,
+  type SummarizedAmount,
 } from '../aggregators/aggregator.ts';
 import { spanKinds, statuses } from '../language/keywords.ts';
 import { formatField, type Metric, type Stage, type TraceqlField } from './ast.ts';
@@ -50,20 +52,32 @@ const normalizeZero = <Value>(value: Value): Value | 0 => (value === 0 ? 0 : val
 
 const isDuration = (field: TraceqlField | null): boolean => field?.kind === 'intrinsic' && field.name === 'duration';
 
+const hasBuckets = (kind: Metric['kind']): boolean => kind === 'histogram_over_time' || kind === 'quantile_over_time';
+
 /** Whether the rollups hold what the metric measures and groups by. They may still fail to decide its filter. */
 export function canUseRollups({ kind, measuredField, groupByFields, isExtrapolated }: Metric): boolean {
-  const isHistogram = kind === 'histogram_over_time' || kind === 'quantile_over_time';
-  const isCount = kind === 'rate' || kind === 'count_over_time' || (isHistogram && isDuration(measuredField));
+  const isCount = kind === 'rate' || kind === 'count_over_time' || (hasBuckets(kind) && isDuration(measuredField));
   return isCount && !isExtrapolated && groupByFields.every((field) => createLabelReader(field) !== null);
 }
 
 interface MetricGroup extends Group, Omit<Measurement, 'labels'> {
   readonly series: SeriesKey;
+  /** If true, the summaries of the spans have their values. */
+  readonly isSummarized: boolean;
 }
 
-function toGroup({ value, labels, weight }: Measurement): MetricGroup {
+function toGroup({ value, labels, weight }: Measurement, isSummarized = false): MetricGroup {
   const series = toSeriesKey(labels);
-  return { key: `${value} ${weight} ${series.id}`, series, value, weight };
+  return { key: `${isSummarized ? '' : value} ${weight} ${series.id}`, series, value, weight, isSummarized };
+}
+
+/** Returns undefined unless the metric measures an attribute of the span, and counts each span once. */
+function findAmount({ kind, measuredField, groupByFields, isExtrapolated }: Metric): SummarizedAmount | undefined {
+  const projection = toProjection(groupByFields);
+  if (measuredField?.kind !== 'attribute' || projection === null || isExtrapolated) return undefined;
+  if (measuredField.level !== 'span' && measuredField.level !== '') return undefined;
+  const values = kind === 'sum_over_time' || kind === 'avg_over_time' ? 'integers' : 'numbers';
+  return { key: measuredField.name, values, projection };
 }
 
 const ungrouped = toGroup({ value: 0, labels: [], weight: 1 });
@@ -72,11 +86,15 @@ export class MetricAggregator implements Aggregator<{ readonly series: MetricSer
   readonly projection: SpanProjection | null;
   readonly scopeKeys: readonly string[];
   readonly measure: 'count' | 'durations';
+  readonly resolution: BucketResolution;
+  readonly amount: SummarizedAmount | undefined;
   spanCount = 0;
   readonly #metric: Metric;
   readonly #series: MetricSeries;
   /** Null if all spans belong to the same group, which saves decoding them. */
   readonly #measureSpan: ReturnType<typeof createSpanMeasurer> | null;
+  /** For the spans whose amount is summarized. */
+  readonly #labelSpan: ReturnType<typeof createSpanMeasurer>;
 
   constructor({ spans, metric }: { readonly spans: Stage; readonly metric: Metric }, grid: SampleGrid) {
     const { groupByFields, isExtrapolated } = metric;
@@ -86,7 +104,10 @@ export class MetricAggregator implements Aggregator<{ readonly series: MetricSer
     this.projection = toProjection(fields, { readsTraceState: isExtrapolated });
     this.scopeKeys = listScopeKeys(fields);
     this.measure = isDuration(metric.measuredField) ? 'durations' : 'count';
+    this.resolution = hasBuckets(metric.kind) ? 'coarse' : 'none';
+    this.amount = findAmount(metric);
     this.#metric = metric;
+    this.#labelSpan = createSpanMeasurer(spans, { ...metric, measuredField: null });
     this.#series = new MetricSeries(metric, grid);
     this.#measureSpan =
       fields.length === 0 && !isExtrapolated ? null : createSpanMeasurer(spans, { ...metric, measuredField });
@@ -95,9 +116,10 @@ export class MetricAggregator implements Aggregator<{ readonly series: MetricSer
   classify(spans: SpanClass): MetricGroup | null | typeof needsSpans {
     if (spans.kind === 'series') return this.#classifySeries(spans.labels);
     if (this.#measureSpan === null) return ungrouped;
-    const { scope, bytes, fields } = spans;
-    const measurement = this.#measureSpan(createContext({ scope, bytes, start: fields.start, end: fields.end }));
-    return measurement && toGroup(measurement);
+    const { scope, bytes, fields, hasSummarizedAmount = false } = spans;
+    const measureSpan = hasSummarizedAmount ? this.#labelSpan : this.#measureSpan;
+    const measurement = measureSpan(createContext({ scope, bytes, start: fields.start, end: fields.end }));
+    return measurement && toGroup(measurement, hasSummarizedAmount);
   }
 
   #classifySeries(labels: RollupLabels | null): MetricGroup | typeof needsSpans {
@@ -116,9 +138,9 @@ export class MetricAggregator implements Aggregator<{ readonly series: MetricSer
     return toGroup({ value: 0, labels: seriesLabels, weight: 1 });
   }
 
-  add({ series, value, weight }: MetricGroup, step: number, spans: SpanSummary): void {
+  add({ series, value, weight, isSummarized }: MetricGroup, step: number, spans: SpanSummary): void {
     this.spanCount += spans.count;
-    if (this.measure === 'durations') this.#series.addDurations(series, step, spans, weight);
+    if (isSummarized || this.measure === 'durations') this.#series.addDurations(series, step, spans, weight);
     else this.#series.addValue(series, step, value, weight * spans.count);
   }
 

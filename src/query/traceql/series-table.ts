@@ -152,8 +152,12 @@ export function* collectSeries(table: SeriesTable): SeriesJob<CollectedSeries> {
   for (const [stepIndex, atNs] of timesNs.entries()) {
     yield;
     const { values, isPresent } = yield* table.readStep(stepIndex);
-    for (const { row, samples } of selected)
-      if (isPresent[row] === 1) samples.push({ atNs, value: values[row] as number });
+    // With many series, most samples are zero, so they share one object.
+    const zero = { atNs, value: 0 };
+    for (const { row, samples } of selected) {
+      const value = values[row] as number;
+      if (isPresent[row] === 1) samples.push(Object.is(value, 0) ? zero : { atNs, value });
+    }
   }
   const series = selected.map(({ row, samples }) => ({ labels: rows[row] as Labels, samples }));
   return { series: series.filter(({ samples }) => samples.length > 0), isTruncated };

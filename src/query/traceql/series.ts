@@ -122,7 +122,7 @@ export class MetricSeries {
     this.#cost += (step.bucketCount - bucketCount) * costs.bucket;
   }
 
-  /** Adds spans that count `weight` times each. The metric must measure `duration`, or be a count or rate. */
+  /** Adds spans that count `weight` times each. `stats` must describe the field that the metric measures, if any. */
   addDurations(key: SeriesKey, stepIndex: number, stats: DurationStats, weight: number): void {
     const step = stats.count === 0 ? undefined : this.#getStep(key, stepIndex);
     if (step === undefined) return;
@@ -207,15 +207,17 @@ export class MetricSeries {
       allSeries.push({ ...toSeriesKey([]), steps: new Map() });
     const rows: Labels[] = [];
     const timesNs = Array.from({ length: count }, (_, stepIndex) => firstNs + stepNs * BigInt(stepIndex));
-    /** For each step, the series that have spans in it. */
-    const entriesByStep = timesNs.map(
-      (): { readonly steps: Series['steps']; readonly write: SeriesRows['write']; readonly firstRow: number }[] => [],
-    );
+    // For each step: the series that have spans in it, and their accumulators.
+    const writersByStep = timesNs.map((): { readonly write: SeriesRows['write']; readonly firstRow: number }[] => []);
+    const accumulatorsByStep = timesNs.map((): StepAccumulator[] => []);
     for (const [index, series] of allSeries.entries()) {
       if (index % rowsPerYield === 0 || series.steps.size > rowsPerYield) yield;
       const { rows: seriesRows, write } = this.#getRows(series);
-      const entry = { steps: series.steps, write, firstRow: rows.length };
-      for (const stepIndex of series.steps.keys()) entriesByStep[stepIndex]?.push(entry);
+      const writer = { write, firstRow: rows.length };
+      series.steps.forEach((step, stepIndex) => {
+        writersByStep[stepIndex]?.push(writer);
+        accumulatorsByStep[stepIndex]?.push(step);
+      });
       rows.push(...seriesRows);
     }
     const isZeroIfEmpty = isCount || kind === 'histogram_over_time' || kind === 'quantile_over_time';
@@ -223,9 +225,12 @@ export class MetricSeries {
       const column = createColumn(rows.length);
       if (fromNs !== null && (timesNs[stepIndex] as bigint) - stepNs < fromNs) return column;
       if (isZeroIfEmpty) column.isPresent.fill(1);
-      for (const [index, { steps, write, firstRow }] of (entriesByStep[stepIndex] ?? []).entries()) {
+      const accumulators = accumulatorsByStep[stepIndex] ?? [];
+      let index = 0;
+      for (const { write, firstRow } of writersByStep[stepIndex] ?? []) {
+        write(accumulators[index] as StepAccumulator, column.values, firstRow);
+        index += 1;
         if (index % rowsPerYield === 0) yield;
-        write(steps.get(stepIndex) as StepAccumulator, column.values, firstRow);
         if (!isZeroIfEmpty) column.isPresent[firstRow] = 1;
       }
       return column;
@@ -241,14 +246,15 @@ export class MetricSeries {
     switch (kind) {
       case 'histogram_over_time': {
         const histograms = [...steps.values()] as HistogramAccumulator[];
-        const allBuckets = [...new Set(histograms.flatMap(({ buckets }) => buckets))].sort((a, b) => a - b);
+        const bucketSet = new Set<number>();
+        for (const { buckets } of histograms) for (const bucket of buckets) bucketSet.add(bucket);
+        const allBuckets = [...bucketSet].sort((a, b) => a - b);
         return {
           rows: allBuckets.map((bucket) => withLabel(bucketLabel, getValueBucketBound(bucket) / unitDivisor)),
           write: (step, values, firstRow) => {
             const { buckets, counts } = step as HistogramAccumulator;
-            let offset = 0;
-            for (const [position, bucket] of buckets.entries()) {
-              offset = allBuckets.indexOf(bucket, offset);
+            for (let position = 0, offset = 0; position < buckets.length; position += 1) {
+              while (allBuckets[offset] !== buckets[position]) offset += 1;
               values[firstRow + offset] = counts[position] as number;
             }
           },
@@ -259,8 +265,11 @@ export class MetricSeries {
           rows: quantiles.map((quantile) => withLabel(quantileLabel, quantile)),
           write: (step, values, firstRow) => {
             const { buckets, counts } = step as HistogramAccumulator;
-            for (const [offset, quantile] of quantiles.entries())
-              values[firstRow + offset] = estimateQuantile(buckets, counts, quantile, !isDuration) / unitDivisor;
+            let row = firstRow;
+            for (const quantile of quantiles) {
+              values[row] = estimateQuantile(buckets, counts, quantile, !isDuration) / unitDivisor;
+              row += 1;
+            }
           },
         };
       default: {

@@ -9,7 +9,10 @@ import type { Metric } from './ast.ts';
 import { FloatSum } from './float-sum.ts';
 import { infiniteBucket, toValueBucket, unitBucket, zeroBucket } from './value-buckets.ts';
 
-/** The durations of one or more spans. An accumulator reads only the properties that its metric function needs. */
+/**
+ * The durations of one or more spans, or their amounts (see `SummarizedAmount`). An accumulator reads only the properties
+ * that its metric function needs.
+ */
 export interface DurationStats {
   readonly count: number;
   readonly sumNs: number;
@@ -95,6 +98,12 @@ export class SumAccumulator extends StepAccumulator {
   /** The decimal sum as a multiple of 10^-`#scale`, or NaN if it is unknown. */
   #units = 0;
   #scale = 0;
+  readonly #isDuration: boolean;
+
+  constructor(isDuration: boolean) {
+    super();
+    this.#isDuration = isDuration;
+  }
 
   get total(): number {
     return this.#divideBy(1);
@@ -129,7 +138,8 @@ export class SumAccumulator extends StepAccumulator {
   override addDurations(stats: DurationStats, weight: number): void {
     super.addDurations(stats, weight);
     this.#sum.add(stats.sumNs, weight);
-    this.#units = Number.NaN;
+    if (this.#isDuration) this.#units = Number.NaN;
+    else this.#addUnits(stats.sumNs * weight, 0);
   }
 
   override encode(stepIndex: number): EncodedStep {
@@ -172,10 +182,32 @@ export class HistogramAccumulator extends StepAccumulator {
 
   override addDurations(stats: DurationStats, weight: number): void {
     super.addDurations(stats, weight);
+    if (this.buckets.length === 0 && this.#tryInitialize(stats, weight)) return;
     const { buckets, counts } = stats;
     // An indexed loop, because `entries` would allocate for each of the millions of buckets in a week.
     for (let i = 0; i < buckets.length; i += 1)
       this.#addToBucket(unitBucket + toCoarseBucket(buckets[i] as number), (counts[i] as number) * weight);
+  }
+
+  /**
+   * Most steps get all their spans in one summary, which has ascending coarse buckets. Copying it saves reallocating both
+   * arrays for each bucket. Returns false for any other summary.
+   */
+  #tryInitialize({ buckets, counts }: DurationStats, weight: number): boolean {
+    const { length } = buckets;
+    for (let i = 0, previous = 0; i < length; i += 1) {
+      const bucket = toCoarseBucket(buckets[i] as number);
+      if (bucket <= previous || counts[i] === 0) return false;
+      previous = bucket;
+    }
+    // oxlint-disable-next-line unicorn/no-new-array -- `push` would allocate spare capacity.
+    const ownBuckets = (this.buckets = new Array<number>(length));
+    const ownCounts = (this.counts = ownBuckets.slice());
+    for (let i = 0; i < length; i += 1) {
+      ownBuckets[i] = unitBucket + toCoarseBucket(buckets[i] as number);
+      ownCounts[i] = (counts[i] as number) * weight;
+    }
+    return true;
   }
 
   override encode(stepIndex: number): EncodedStep {
@@ -232,7 +264,7 @@ export function createStepAccumulator(metric: Metric): StepAccumulator {
       return new ExtremesAccumulator();
     case 'sum_over_time':
     case 'avg_over_time':
-      return new SumAccumulator();
+      return new SumAccumulator(measuresDuration(metric));
     default:
       return new HistogramAccumulator(measuresDuration(metric));
   }

@@ -7,15 +7,13 @@
  */
 import { eventNameKey } from '../../otlp/constants.ts';
 import { decodeLatin1 } from '../../otlp/encoded-fields.ts';
-import { decodeAttributeValue } from '../../otlp/read-trace.ts';
-import { getResourceAttributes, readServiceName, readStringAttribute } from '../../otlp/span-fields.ts';
 import { nameTag } from '../../otlp/span-tags.ts';
 import type { WaitingJob } from '../../platform/waiting-job.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { createBitSet, Dictionary } from '../../store/runs/run-dictionaries.ts';
 import { qualifyName } from '../../store/segments/name-column.ts';
 import { runColumns, toAttributeColumn, toDictionaryColumn, toTagColumn } from '../../store/segments/run-columns.ts';
-import { decodeUtf8 } from '../filter/string-predicates.ts';
+import { ScopeReducer } from '../aggregators/reduced-scope.ts';
 import { isIndexUnusable, RunSession } from '../tasks/run-session.ts';
 import type { RunTask } from '../tasks/scan-protocol.ts';
 import { Kernel } from '../vector/kernel.ts';
@@ -23,8 +21,9 @@ import { ColumnUnavailableError } from '../vector/part.ts';
 import type { RunReader } from '../vector/run-batch.ts';
 import { Visibility } from '../visibility.ts';
 import { getEventOrLinkLevel, isTraceLevelField, type Scalar, type TraceqlField } from './ast.ts';
-import { createContext, createContextExpander, evaluateExpression, toElements, toTraceqlValue } from './evaluate.ts';
-import { listScopeNames } from './tag-names-task.ts';
+import { createContext } from './evaluate.ts';
+import { listScopeKeys } from './field-projection.ts';
+import { compileValueLister } from './tag-values-task.ts';
 
 export type TagSubject = { readonly kind: 'names' } | { readonly kind: 'values'; readonly field: TraceqlField };
 
@@ -62,50 +61,28 @@ const emptyScope: BlockScope = { resourceBytes: noBytes, scopeBytes: noBytes };
 /** Returns null if the runs have no dictionary for the subject. */
 function findSource(subject: TagSubject): TagSource | null {
   const base = { readScope: () => [], column: null, readItem: () => [], requiredName: null, overridesScope: false };
-  if (subject.kind === 'names')
-    return { ...base, readScope: listScopeNames, column: runColumns.nameSets, readItem: (item) => [item.toString()] };
+  if (subject.kind === 'names') return { ...base, column: runColumns.nameSets, readItem: (item) => [item.toString()] };
   const { field } = subject;
   if (isTraceLevelField(field) || getEventOrLinkLevel(field) === 'link') return null;
-  const expand = createContextExpander([field]);
-  const evaluate = (scope: BlockScope, bytes: Uint8Array): Scalar[] =>
-    [...expand(createContext({ scope, bytes, start: 0, end: bytes.length }))].flatMap((context) =>
-      toElements(evaluateExpression(field, context)),
-    );
-  const readItem = (item: Buffer): Scalar[] => evaluate(emptyScope, item);
-  const inScope: TagSource = {
-    ...base,
-    readScope: ({ scopeBytes }) => evaluate({ resourceBytes: noBytes, scopeBytes }, noBytes),
-  };
+  const listValues = compileValueLister(field);
+  const reducer = new ScopeReducer(listScopeKeys([field]));
+  const readItem = (item: Buffer): Scalar[] =>
+    listValues(createContext({ scope: emptyScope, bytes: item, start: 0, end: item.length }));
+  const readScope = (scope: BlockScope): Scalar[] =>
+    listValues(createContext({ scope: reducer.reduce(scope).scope, bytes: noBytes, start: 0, end: 0 }));
   if (field.kind === 'intrinsic') {
     if (field.name === 'name') return { ...base, column: toTagColumn(nameTag), readItem };
     if (field.name === 'event:name') return { ...base, column: toAttributeColumn(Buffer.from(eventNameKey)), readItem };
-    return field.name.startsWith('instrumentation:') ? inScope : null;
+    return field.name.startsWith('instrumentation:') ? { ...base, readScope } : null;
   }
   const { level, name } = field;
-  const key = Buffer.from(name);
-  const readScope = ({ resourceBytes }: BlockScope): readonly Scalar[] => readResourceValues(resourceBytes, key);
-  if (level === 'instrumentation') return inScope;
-  if (level === 'resource' && name === 'service.name')
-    return { ...base, readScope: ({ resourceBytes }) => [decodeUtf8(readServiceName(resourceBytes))] };
-  if (level === 'resource') return { ...base, readScope };
+  if (level === 'resource' || level === 'instrumentation') return { ...base, readScope };
   const requiredName = qualifyName(level === 'event' ? 'event' : 'span', name);
-  const inColumn = { ...base, column: toAttributeColumn(key), readItem, requiredName };
+  const inColumn = { ...base, column: toAttributeColumn(Buffer.from(name)), readItem, requiredName };
   return level === '' ? { ...inColumn, readScope, overridesScope: true } : inColumn;
 }
 
 export const hasDictionary = (subject: TagSubject): boolean => findSource(subject) !== null;
-
-/** Decodes only one attribute, because a resource has dozens. If a key occurs twice, the last value wins. */
-function readResourceValues(resourceBytes: Uint8Array, key: Buffer): readonly Scalar[] {
-  const { length, start, end } = getResourceAttributes(resourceBytes);
-  for (let index = length - 1; index >= 0; index -= 1) {
-    const attributeStart = start[index] as number;
-    const attributeEnd = end[index] as number;
-    if (key.equals(readStringAttribute(resourceBytes, attributeStart, attributeEnd).key))
-      return toElements(toTraceqlValue(decodeAttributeValue(resourceBytes, attributeStart, attributeEnd)));
-  }
-  return [];
-}
 
 /** A scope or an item, which the task decodes once. */
 interface TagHolder {

@@ -2,17 +2,17 @@
 import { eventNameKey } from '../../otlp/constants.ts';
 import type { SeriesLabels } from '../../store/blocks/block-summary.ts';
 import type { SpanProjection } from '../../store/segments/class-column.ts';
-import { AggregatorSink } from '../aggregators/aggregator-sink.ts';
-import { type Aggregator, type Group, needsSpans } from '../aggregators/aggregator.ts';
 import { compilePruner } from '../filter/pruning.ts';
 import { spanKinds, statuses } from '../language/keywords.ts';
 import { everySpan, type SpanCondition } from '../language/query.ts';
 import { SpanScan } from '../scan/span-scan.ts';
+import type { ColumnSink } from '../scan/span-sink.ts';
+import type { SpanVisitor } from '../spans/span-slice.ts';
 import { toSingleStepGrid } from '../time/step-grid.ts';
 import { readLabels } from '../scan/summaries.ts';
 import type { SearchOptions } from '../search/search.ts';
 import type { TimeRangeNs } from '../time/time-range.ts';
-import { type EvalContext, evaluateExpression, createContextExpander, createContext, toElements } from './evaluate.ts';
+import { createContext, type EvalContext } from './evaluate.ts';
 import { searchTraces } from './find-traces.ts';
 import {
   type Expression,
@@ -21,13 +21,13 @@ import {
   isTraceLevelField,
   listFields,
   type Scalar,
-  toValueKey,
   allSpansStage,
 } from './ast.ts';
-import { buildLogRecordCondition, listScopeKeys, toProjection } from './field-projection.ts';
+import { buildLogRecordCondition, toProjection } from './field-projection.ts';
 import { compileMatchNarrower } from './matched-events.ts';
 import { hasDictionary } from './tag-dictionary-task.ts';
 import { DictionaryCoverage, extendToWindows, scanTags, TagSet } from './tag-scan.ts';
+import { compileValueLister, type TagValueParams, tagValuesTask } from './tag-values-task.ts';
 import { buildExistenceConditions } from './translate.ts';
 
 export interface TagValuesRequest {
@@ -96,15 +96,14 @@ async function scanValues(request: TagValuesRequest, options: SearchOptions): Pr
   const stage = { ...allSpansStage, expression: request.filter ?? allSpansStage.expression };
   const narrow = compileMatchNarrower([stage], [field]);
   const values = new TagSet(limit);
-  const expand = createContextExpander([field]);
-  const readValues = (context: EvalContext): Scalar[] =>
-    [...expand(narrow(context))].flatMap((expanded) => toElements(evaluateExpression(field, expanded)));
+  const listValues = compileValueLister(field);
+  const addValues = (context: EvalContext): void => values.addAll(listValues(narrow(context)));
   if (isTraceLevelField(field)) {
     const traces = searchTraces(stage, { time, limit: Infinity }, options, function* (_, sets) {
       for (const { spans } of sets)
         for (const treeSpan of spans) {
           yield;
-          values.addAll(readValues(createContext(treeSpan.slice, treeSpan)));
+          addValues(createContext(treeSpan.slice, treeSpan));
         }
     });
     let step = await traces.next();
@@ -114,20 +113,17 @@ async function scanValues(request: TagValuesRequest, options: SearchOptions): Pr
     await traces.return({ searchedToNs: null });
     return values.list();
   }
-  const aggregator: Aggregator<null, Group & { readonly elements: readonly Scalar[] }> = {
-    projection: toValueProjection(field, stage.expression),
-    scopeKeys: listScopeKeys([field]),
-    measure: 'count',
-    spanCount: 0,
-    classify(spans) {
-      if (spans.kind === 'series') return needsSpans;
-      if (values.isFull) return null;
-      const { scope, bytes, fields } = spans;
-      const elements = readValues(createContext({ scope, bytes, start: fields.start, end: fields.end }));
-      return { key: JSON.stringify(elements.map(toValueKey)), elements };
+  const projection = toValueProjection(field, stage.expression);
+  const columns: ColumnSink<TagValueParams, ReadonlySet<Scalar>> | null = projection && {
+    task: tagValuesTask,
+    params: { field, projection, limit, grid: toSingleStepGrid(time) },
+    *merge({ output }) {
+      values.addAll(output);
+      yield;
     },
-    add: ({ elements }) => values.addAll(elements),
-    result: () => null,
+  };
+  const addSpan: SpanVisitor = (scope, bytes, { start, end }) => {
+    if (!values.isFull) addValues(createContext({ scope, bytes, start, end }));
   };
   const subject = { kind: 'values', field } as const;
   const visitedRecords = buildLogRecordCondition([field]);
@@ -140,7 +136,7 @@ async function scanValues(request: TagValuesRequest, options: SearchOptions): Pr
       visitedRecords,
       subject: condition === everySpan && hasDictionary(subject) ? subject : null,
       tags: values,
-      sink: new AggregatorSink(aggregator, toSingleStepGrid(time)),
+      sink: { addSpan, columns: columns ?? undefined },
       maxGroups,
     },
     options,

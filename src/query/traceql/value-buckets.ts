@@ -49,7 +49,8 @@ export function estimateQuantile(
 ): number {
   let remainingRank = Math.max(1, Math.ceil(quantile * sumCounts(counts)));
   let previousBucket = zeroBucket;
-  for (const [position, bucket] of buckets.entries()) {
+  for (let position = 0; position < buckets.length; position += 1) {
+    const bucket = buckets[position] as number;
     const count = counts[position] as number;
     if (remainingRank <= count) {
       const fraction = remainingRank / count;

@@ -38,6 +38,7 @@ export const textContains = 3;
 export const textCompared = 4;
 /** The host decides the strings that contain the needle. */
 export const textByHost = 5;
+export const textNever = 6;
 
 // How `testValues` decides a plain integer or double.
 export const numberNever = 0;

@@ -5,15 +5,16 @@
  *   item count | item lengths | items | bit sets
  *
  * The items of a field are the values of its sections, which are partial spans. Those of the attribute names are
- * qualified names (see segments/name-column.ts). Only the latter dictionary always exists.
+ * qualified names (see segments/name-column.ts), including those of resources and scopes. Only the latter dictionary always exists.
  *
  * Spans that are selected one by one need the *name sets* of their part instead, which are stored as classes (see
  * segments/stored-classes.ts) after a list of the part's names. The value of a class has positions in that list.
  */
 import { KiB } from '../../common/units.ts';
 import { nameTag } from '../../otlp/span-tags.ts';
+import { getScope } from '../blocks/scope-table.ts';
 import { ByteKeys } from '../byte-keys.ts';
-import { buildNameColumn, NameSets, splitQualifiedName } from '../segments/name-column.ts';
+import { buildNameColumn, listScopeNames, NameSets, splitQualifiedName } from '../segments/name-column.ts';
 import { runColumns, toAttributeColumn, toDictionaryColumn, toTagColumn } from '../segments/run-columns.ts';
 import { assertFullyRead } from '../segments/scan-index-format.ts';
 import { ClassEncoder } from '../segments/stored-classes.ts';
@@ -125,7 +126,7 @@ export class DictionaryBuilder {
   }
 
   *finish(add: (section: Section) => void): Job<void> {
-    const { parts } = this.#slots;
+    const { parts, scopes, slotScopes } = this.#slots;
     const table = new NameSets();
     const slotSets = yield* this.#numberNameSets(table);
     const names = new DictionaryWriter();
@@ -141,7 +142,13 @@ export class DictionaryBuilder {
       writer.writeStrings(partNames.names);
       writer.writeBytes(classes);
       add({ column: runColumns.nameSets, part, raw: writer.bytes });
-      for (const name of partNames.names) names.add(Buffer.from(name), part);
+      const scopeNames = new Set<string>();
+      for (let slot = start; slot < end; slot += 1) {
+        // The slots of a scope are adjacent.
+        if (slot > start && slotScopes[slot] === slotScopes[slot - 1]) continue;
+        for (const name of listScopeNames(getScope(scopes, slotScopes[slot] as number))) scopeNames.add(name);
+      }
+      for (const name of [...partNames.names, ...scopeNames]) names.add(Buffer.from(name), part);
       yield;
     }
     for (const [column, writer] of [[runColumns.nameSets, names] as const, ...this.#writers]) {

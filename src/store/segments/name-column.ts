@@ -5,9 +5,15 @@
  * A *qualified name* is the level of an attribute, a space, and its key.
  */
 import { readFieldValues } from '../../otlp/encoded-fields.ts';
-import { readStringAttribute } from '../../otlp/span-fields.ts';
+import {
+  type AttributeRanges,
+  getResourceAttributes,
+  getScopeAttributes,
+  readStringAttribute,
+} from '../../otlp/span-fields.ts';
 import { attributesTag, eventAttributesTag, eventsTag, linkAttributesTag, linksTag } from '../../otlp/span-tags.ts';
 import { PairTable } from '../blocks/pair-table.ts';
+import type { BlockScope } from '../blocks/scope-table.ts';
 import { mayHoldAttribute, type PackColumn } from '../packs/pack-column.ts';
 import { eventLevel, firstColumnStep, verbatimLevel } from '../packs/pack-constants.ts';
 import type { Pack } from '../packs/pack.ts';
@@ -38,6 +44,18 @@ export function listSpanNames(span: Uint8Array): string[] {
     ...readFieldValues(span, eventsTag).flatMap((event) => list('event', event, eventAttributesTag)),
     ...readFieldValues(span, linksTag).flatMap((link) => list('link', link, linkAttributesTag)),
   ];
+}
+
+/** Returns the qualified names of the attributes of a resource and scope. */
+export function listScopeNames({ resourceBytes, scopeBytes }: BlockScope): string[] {
+  const names: string[] = [];
+  const add = (level: NameLevel, bytes: Uint8Array, { length, start, end }: AttributeRanges): void => {
+    for (let index = 0; index < length; index += 1)
+      names.push(readQualifiedName(level, bytes, start[index], end[index]));
+  };
+  add('resource', resourceBytes, getResourceAttributes(resourceBytes));
+  add('instrumentation', scopeBytes, getScopeAttributes(scopeBytes));
+  return names;
 }
 
 /** Numbers distinct sets of qualified names. */

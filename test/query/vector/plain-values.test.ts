@@ -8,7 +8,7 @@ import { maxGroupValueCharacters, parseGroupKey } from '../../../src/query/langu
 import type { ValueTest } from '../../../src/query/language/query.ts';
 import { AttributeNumberReader } from '../../../src/query/values/attribute-numbers.ts';
 import { PlainForm } from '../../../src/query/vector/part-classes.ts';
-import { compileValueTest } from '../../../src/query/vector/value-test.ts';
+import { describeValueTest, putValueTest } from '../../../src/query/vector/value-test.ts';
 import { maybe, no, rejected, unresolved, yes } from '../../../src/query/vector/vector-constants.ts';
 import type { BlockScope } from '../../../src/store/blocks/scope-table.ts';
 import { Pack } from '../../../src/store/packs/pack.ts';
@@ -152,7 +152,7 @@ test.each(Object.entries(valueTests))('testValues agrees with the span matcher o
     const condition = { kind: 'attribute', key: 'k', test: valueTest } as const;
     const matcher = compileSpanCondition(condition).forScope(scope);
     const verdicts = kernel.op.createVector(unresolved, spans.length);
-    kernel.op.testValues(classes, verdicts, form, compileValueTest(condition)(kernel));
+    kernel.op.testValues(classes, verdicts, form, putValueTest(kernel, describeValueTest(condition)));
     for (const [code, span] of spans.entries()) {
       const verdict = kernel.getWord(verdicts, code);
       if (verdict === unresolved) continue;

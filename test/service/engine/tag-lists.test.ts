@@ -39,7 +39,8 @@ function createTaggedSpan(trace: number): NaiveSpan {
     name: `pay ${trace}`,
     attributes: [...(trace % 4 === 0 ? [] : own('span')), ...toKeyValues({ trace, größe: trace / 2, tier: 'gold' })],
     events: [{ timeUnixNano: '1', name: `retry ${trace}`, attributes: own('event') }],
-    links: trace % 5 === 0 ? [{ traceId: toTraceId(0), spanId: toSpanId(0), attributes: toKeyValues({ why: trace }) }] : [],
+    links:
+      trace % 5 === 0 ? [{ traceId: toTraceId(0), spanId: toSpanId(0), attributes: toKeyValues({ why: trace }) }] : [],
     resource: { attributes: [...toKeyValues({ 'service.name': service, zone: 'eu' }), ...own('resource')] },
     scope: { name: `library ${trace}`, attributes: own('scope') },
   };

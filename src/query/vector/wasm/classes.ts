@@ -14,6 +14,7 @@ import {
   textContains,
   textEquals,
   textCompared,
+  textNever,
   unresolved,
   yes,
 } from '../vector-constants';
@@ -84,7 +85,7 @@ function testNumber(value: f64, kind: i32, test: ValueTest): i32 {
 function testText(start: usize, end: usize, test: ValueTest): i32 {
   const kind = test.text;
   const length = <i32>(end - start);
-  if (kind == textAlways) return yes;
+  if (kind == textAlways || kind == textNever) return toVerdict(kind == textAlways);
   if (kind == textContains) return toVerdict(contains(start, end, test.needle, test.needleLength));
   if (kind == textByHost) return test.needleLength == 0 || contains(start, end, test.needle, test.needleLength) ? unresolved : no;
   if (kind == textCompared) {

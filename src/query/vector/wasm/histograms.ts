@@ -17,8 +17,9 @@ function toFineBucket(ns: f64): i32 {
 /**
  * Summarizes amount 0 of the rows [start, end) of a table with one key. Returns a stream of f64, which has for each row
  * with spans: its value | step | spans | sum | minimum | maximum | number of buckets | the buckets | their counts.
+ * Each 2^`mergedBits` adjacent buckets are counted in the first of them.
  */
-export function writeSummaries(table: Table, start: i32, end: i32): usize {
+export function writeSummaries(table: Table, start: i32, end: i32, mergedBits: i32): usize {
   const counts = allocateScratch(8 * fineBucketCount);
   memory.fill(counts, 0, 8 * fineBucketCount);
   countRows(table);
@@ -39,16 +40,16 @@ export function writeSummaries(table: Table, start: i32, end: i32): usize {
     putDouble(header, 4, amount.min);
     putDouble(header, 5, amount.max);
     if (!table.hasDistribution(0)) continue;
-    const first = toFineBucket(amount.min);
-    const last = toFineBucket(amount.max);
-    countFineBuckets(details, counts, first);
+    const first = toFineBucket(amount.min) >> mergedBits;
+    const last = toFineBucket(amount.max) >> mergedBits;
+    countBuckets(details, counts, first, mergedBits);
     let bucketCount = 0;
     for (let bucket = first; bucket <= last; bucket++) bucketCount += i32(doubleAt(counts, bucket) != 0);
     putDouble(header, 6, bucketCount);
     const buckets = extendStream(16 * bucketCount);
     for (let bucket = first, index = 0; bucket <= last; bucket++) {
       if (doubleAt(counts, bucket) == 0) continue;
-      putDouble(buckets, index, bucket);
+      putDouble(buckets, index, bucket << mergedBits);
       putDouble(buckets, bucketCount + index++, doubleAt(counts, bucket));
       putDouble(counts, bucket, 0);
     }
@@ -56,14 +57,15 @@ export function writeSummaries(table: Table, start: i32, end: i32): usize {
   return finishStream(end);
 }
 
-function countFineBuckets(details: AmountDetails, counts: usize, first: i32): void {
-  for (let index = 0; index < details.count; index++) increase(counts + 8 * toFineBucket(doubleAt(details.values, index)), 1);
+function countBuckets(details: AmountDetails, counts: usize, first: i32, mergedBits: i32): void {
+  for (let index = 0; index < details.count; index++)
+    increase(counts + 8 * (toFineBucket(doubleAt(details.values, index)) >> mergedBits), 1);
   for (let page = details.firstPage; page != 0; page = changetype<Page>(page).next)
     for (let index = 0; index < bucketsPerPage; index++) {
       const count = doubleAt(page + offsetof<Page>(), index);
       const bucket = changetype<Page>(page).number * bucketsPerPage + index;
       if (count == 0) continue;
       const belowBound = bucket == 0 ? 0 : reinterpret<f64>((<u64>bucket << droppedBits) - 1);
-      increase(counts + 8 * max(first, toFineBucket(belowBound)), count);
+      increase(counts + 8 * max(first, toFineBucket(belowBound) >> mergedBits), count);
     }
 }
