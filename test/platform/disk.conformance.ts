@@ -1,5 +1,6 @@
 /** Conformance suites for KeyValueStore, SlotFile and DiskSpace. Fault injection is tested in test/sim/platform. */
 import { describe, expect, it } from 'vitest';
+import { handOver, takeHandedOver } from '../../src/platform/handed-over-buffers.ts';
 import type { KeyValueStore, KeyValueOperation, KeyValueRange } from '../../src/platform/key-value.ts';
 import type { Disk } from '../../src/platform/platform.ts';
 import { toBytes, expectRejection, toLatin1, type TestDriver } from './harness.ts';
@@ -39,6 +40,16 @@ export function describeKeyValueConformance(name: string, open: () => Promise<Di
       expect(await store.get(toBytes('a'))).toEqual(toBytes('1'));
       expect(await store.get(toBytes('empty'))).toEqual(toBytes(''));
       expect(await store.get(toBytes('b'))).toBeUndefined();
+      await store.close();
+    });
+
+    scenario('neither an allocator nor moving a value to a worker affects other reads', async (store) => {
+      await store.batch([put('a', '1'), put('b', '22')], { sync: false });
+      expect(await store.get(toBytes('b'), (bytes) => new Uint8Array(bytes + 8).subarray(8))).toEqual(toBytes('22'));
+      const [moved = toBytes(''), ...others] = await store.getMany(['a', 'a', 'b'].map((key) => toBytes(key)));
+      for (const buffer of takeHandedOver(handOver(moved))) buffer.transfer(0);
+      expect(others).toEqual([toBytes('1'), toBytes('22')]);
+      expect(await readContents(store)).toEqual(['a=1', 'b=22']);
       await store.close();
     });
 

@@ -1,5 +1,5 @@
 /** Tests a node's heap tuning. The tuning changes V8's flags, so the test runs in a child process. */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
 import { MiB } from '../../src/common/units.ts';
@@ -21,6 +21,28 @@ test('allocates short-lived objects in the young generation after the same code 
   const growthBytes: unknown = JSON.parse(String(execFileSync(process.execPath, [...flags, '--eval', script])));
   // With V8's allocation-site pretenuring, the objects of `decode` would go straight to the old generation: 8 MB.
   expect(growthBytes).toBeLessThan(1 * MiB);
+});
+
+test('forces a collection after heavy reads, unless their buffers have been freed', () => {
+  const script = `
+    import { setImmediate as nextTurn } from 'node:timers/promises';
+    let collectionCount = 0;
+    globalThis.gc = () => (collectionCount += 1);
+    const heap = await import('./src/platform/real/heap-growth.ts');
+    heap.enableAdaptiveHeapTuning();
+    const counts = [];
+    for (const freedBytes of [${limits.heapPhaseThresholdBytes}, 0]) {
+      heap.recordDiskRead(${limits.heapPhaseThresholdBytes});
+      heap.recordFreedBytes(freedBytes);
+      await nextTurn();
+      counts.push(collectionCount);
+    }
+    process.stdout.write(counts.join());`;
+  const { stdout, stderr } = spawnSync(process.execPath, ['--input-type=module', '--eval', script], {
+    encoding: 'utf8',
+  });
+  // V8 reports an unknown flag on stderr.
+  expect({ stdout, stderr }).toEqual({ stdout: '0,1', stderr: '' });
 });
 
 test('stops the young generation from growing to the limit that the launcher sets', () => {

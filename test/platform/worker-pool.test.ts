@@ -1,6 +1,7 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { TaskTimeoutError, WorkerCrashError } from '../../src/platform/compute.ts';
 import { runSync } from '../../src/platform/executor.ts';
+import { handOver, markExclusive } from '../../src/platform/handed-over-buffers.ts';
 import { realClock } from '../../src/platform/real/clock.ts';
 import { realCodec } from '../../src/platform/real/codec.ts';
 import { openRealExecutor } from '../../src/platform/real/executor.ts';
@@ -10,7 +11,7 @@ import { type WorkerHandle, WorkerPool } from '../../src/platform/worker-pool.ts
 import { CorruptionError } from '../../src/store/storage-errors.ts';
 import { SimCompute } from '../sim/platform/compute.ts';
 import { SimulatedMachine } from '../store/simulated-machine.ts';
-import { countTask, failTask, readTask } from './test-tasks.ts';
+import { countTask, discardTask, failTask, readTask } from './test-tasks.ts';
 
 const withPool = (options: ConstructorParameters<typeof SimCompute>[3], body: (pool: SimCompute) => Promise<void>) =>
   new SimulatedMachine(1).run(({ platform: { process, clock, random } }) =>
@@ -111,6 +112,22 @@ describe('real threads', () => {
     await expect(pool.run(failTask, 'exit')).rejects.toThrow(WorkerCrashError);
     resolve('intact');
     expect(await bystander).toBe('intact');
+  });
+
+  test('moves and frees a buffer only if its source and its reader have both given it up', async () => {
+    const moved = Uint8Array.of(1, 2);
+    const kept = Uint8Array.of(3, 4);
+    const pooled = Uint8Array.of(5, 6, 7, 8);
+    markExclusive(moved);
+    markExclusive(kept);
+    const read = async () => [handOver(moved), kept, handOver(pooled.subarray(0, 2)), handOver(pooled.subarray(2))];
+    expect(await createPool('test-tasks.ts').run(discardTask, null, { host: { read } })).toEqual([
+      [3, 0],
+      [7, 2],
+      [11, 2],
+      [15, 2],
+    ]);
+    expect([moved.length, kept.length, pooled.length]).toEqual([0, 2, 4]);
   });
 
   test('a task fails if no thread can start', async () => {
