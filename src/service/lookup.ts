@@ -31,6 +31,7 @@ import { BlockReader } from '../store/blocks/block-reader.ts';
 import { type Fingerprint, computeFingerprint } from '../store/blocks/fingerprint.ts';
 import { CorruptEntryError, CorruptionError } from '../store/storage-errors.ts';
 import { type BlockLog, NotInLogError } from '../store/log/block-log.ts';
+import { PackLease } from '../store/packs/pack-slots.ts';
 import { Pack } from '../store/packs/pack.ts';
 import { PackedBlock } from '../store/packs/packed-block.ts';
 import { isCoveredLocalBlock, type ReadSnapshot } from './views/read-snapshot.ts';
@@ -46,7 +47,7 @@ export interface LookupBudget {
 export interface LogSource {
   readonly log: Pick<BlockLog, 'read' | 'pin'>;
   /** Opens the pack that holds a block. Resolves with null if the block must be read from `log`. */
-  readonly openPack?: (index: LogIndex) => Promise<Pack | null>;
+  readonly openPack?: (index: LogIndex, lease: PackLease) => Promise<Pack | null>;
   readonly index: { readonly lookup: (fingerprint: Fingerprint) => Promise<LogIndex[]> };
 }
 
@@ -223,7 +224,8 @@ async function selectCoveredBlocks(
 
 /** A block that may hold the trace. */
 interface LookupBlock extends PageCursor {
-  readonly read: () => Promise<Entry | Pack>;
+  /** A pack is valid until the lease ends. */
+  readonly read: (lease: PackLease) => Promise<Entry | Pack>;
 }
 
 /** Returns the candidates in one log that follow `afterIndex` and are not covered by earlier pages. */
@@ -239,7 +241,7 @@ async function findCandidateBlocks(
     .map((blockIndex) => ({
       origin,
       index: blockIndex,
-      read: async () => (await openPack?.(blockIndex)) ?? log.read(blockIndex),
+      read: async (lease) => (await openPack?.(blockIndex, lease)) ?? log.read(blockIndex),
     }));
 }
 
@@ -269,7 +271,10 @@ class TraceLookup {
   async readPage(): Promise<Omit<TraceLookupPage, 'base' | 'gaps'>> {
     try {
       let trace: Uint8Array | null = null;
-      while (trace === null) trace = await this.#run(this.#processBatch(await this.#readBatch()));
+      while (trace === null) {
+        using lease = new PackLease();
+        trace = await this.#run(this.#processBatch(await this.#readBatch(lease)));
+      }
       const { request } = this.#plan;
       const lastBlock = this.#lastBlock;
       const next =
@@ -298,16 +303,18 @@ class TraceLookup {
   async #hasNoMoreVisibleSpans(): Promise<boolean> {
     const { request, options } = this.#plan;
     if (!request.visibility.isRestricted) return this.#isAtEnd;
-    while (!this.#isAtEnd)
-      for (const source of await this.#readBatch()) {
+    while (!this.#isAtEnd) {
+      using lease = new PackLease();
+      for (const source of await this.#readBatch(lease)) {
         if (await options.executor.run(this.#collectSpans(source))) return false;
         this.#visitedBlockCount += 1;
       }
+    }
     return true;
   }
 
   /** Reads the next batch of blocks. Cached blocks need no I/O. */
-  async #readBatch(): Promise<(Entry | Pack)[]> {
+  async #readBatch(lease: PackLease): Promise<(Entry | Pack)[]> {
     const { blocks, options } = this.#plan;
     const remainingBlockCount = Math.max(1, options.budget.maxBlocks - this.#budgetedBlockCount);
     const end = Math.min(blocks.length, this.#visitedBlockCount + Math.min(remainingBlockCount, maxBatchBlocks));
@@ -315,7 +322,7 @@ class TraceLookup {
     let bytes = 0;
     for (let index = this.#visitedBlockCount; index < end && bytes < maxBatchBytes; index += readConcurrency) {
       const loadedSources = await Promise.all(
-        blocks.slice(index, Math.min(index + readConcurrency, end)).map((block) => block.read()),
+        blocks.slice(index, Math.min(index + readConcurrency, end)).map((block) => block.read(lease)),
       );
       entries.push(...loadedSources);
       bytes += loadedSources.reduce(
