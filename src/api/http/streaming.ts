@@ -3,6 +3,7 @@ import { PassThrough, Readable } from 'node:stream';
 import type { FastifyReply } from 'fastify';
 import { QuorateError, toError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
+import type { Clock } from '../../platform/clock.ts';
 
 /** A `QuorateError`, so that the aborted request is not logged as an internal error. */
 export const createDisconnectError = (): QuorateError => new QuorateError('unavailable', 'the client disconnected');
@@ -62,8 +63,47 @@ export async function sendPartialResults(
   return reply.type(ndjsonContentType).send(lines);
 }
 
-/** Streams JSON that is generated from stored traces, and calls `release` to free them once the response has closed. */
-export function sendJsonStream(reply: FastifyReply, chunks: AsyncIterable<string>, release: () => void): FastifyReply {
+/**
+ * Sends JSON that is generated from stored traces, and calls `release` to free them once the response has closed. Each
+ * chunk of a stream costs a system call and a trip to the compressor, so `pieces` are joined into large chunks, and a
+ * body that fits into one is not streamed at all. Rejects if `pieces` fails before anything was sent.
+ */
+export async function sendJsonStream(
+  reply: FastifyReply,
+  pieces: AsyncIterable<string>,
+  { clock, release }: { readonly clock: Pick<Clock, 'monotonicMs'>; readonly release: () => void },
+): Promise<FastifyReply> {
   onDisconnect(reply, release);
-  return sendStream(reply.type('application/json'), chunks);
+  const iterator = pieces[Symbol.asyncIterator]();
+  const firstChunk = await readChunk(iterator, clock);
+  void reply.type('application/json');
+  if (firstChunk.isLast) return reply.send(firstChunk.bytes);
+  const chunks = async function* (): AsyncGenerator<Uint8Array, void, void> {
+    try {
+      for (let chunk = firstChunk; ; chunk = await readChunk(iterator, clock)) {
+        yield chunk.bytes;
+        if (chunk.isLast) return;
+      }
+    } finally {
+      await iterator.return?.();
+    }
+  };
+  return sendStream(reply, chunks());
+}
+
+/** A slow source must still reach the client, or the connection would be closed as stalled. */
+const maxChunkDelayMs = 100;
+
+async function readChunk(
+  pieces: AsyncIterator<string>,
+  clock: Pick<Clock, 'monotonicMs'>,
+): Promise<{ readonly bytes: Buffer; readonly isLast: boolean }> {
+  const deadlineMs = clock.monotonicMs() + maxChunkDelayMs;
+  let text = '';
+  while (text === '' || (text.length < limits.jsonChunkBytes && clock.monotonicMs() < deadlineMs)) {
+    const piece = await pieces.next();
+    if (piece.done === true) return { bytes: Buffer.from(text), isLast: true };
+    text += piece.value;
+  }
+  return { bytes: Buffer.from(text), isLast: false };
 }

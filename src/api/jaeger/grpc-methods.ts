@@ -16,9 +16,9 @@ import type { TraceReadApi } from '../../service/trace-store.ts';
 import type { ApiOptions } from '../api-options.ts';
 import { getObjectArrayField, getObjectField, getStringField } from '../json/json-fields.ts';
 import { decodeRequest } from '../otlp/grpc-framing.ts';
-import { type OpenedTrace, openFoundTraces, openTraces, FullTraceReader } from '../query/full-trace-reader.ts';
+import { type OpenedTrace, openTraces, FullTraceReader } from '../query/full-trace-reader.ts';
 import { jaegerResponses, jaegerRequests } from './grpc-messages.ts';
-import { findJaegerTraces, type JaegerSearch } from './search.ts';
+import { findJaegerSummaries, findJaegerTraces, type JaegerSearch } from './search.ts';
 import { JaegerListings } from './listings.ts';
 import { splitSharedSpanIds } from './shared-span-ids.ts';
 import { toJaegerSummaryJson } from './summaries.ts';
@@ -84,7 +84,7 @@ export const jaegerMethods: ReadonlyMap<string, JaegerMethod> = new Map(
     ),
     [`${storagePackage}.TraceReader/FindTraceIDs`]: async function* (request, reads, { clock, reportGaps }) {
       const search = parseSearch(request, jaegerRequests.storageSearch, clock.nowMs());
-      const result = await findJaegerTraces(reads.searches, search);
+      const result = await findJaegerSummaries(reads.searches, search);
       reportGaps(result.gaps);
       yield writeObject(jaegerResponses.traceIds, {
         traceIds: result.traces.map(({ traceId, startNs, durationNs }) => ({
@@ -136,7 +136,7 @@ export function describeJaegerCall(path: string, request: Uint8Array): Record<st
 
 function createFindSummariesMethod(requestSchema: MessageSchema, responseSchema: MessageSchema): JaegerMethod {
   return async function* (request, reads, { clock, reportGaps }) {
-    const result = await findJaegerTraces(reads.searches, parseSearch(request, requestSchema, clock.nowMs()));
+    const result = await findJaegerSummaries(reads.searches, parseSearch(request, requestSchema, clock.nowMs()));
     reportGaps(result.gaps);
     yield writeObject(responseSchema, { summaries: result.traces.map(toJaegerSummaryJson) });
   };
@@ -147,9 +147,9 @@ function createFindTracesMethod(schema: MessageSchema): JaegerMethod {
     const isRaw =
       schema === jaegerRequests.storageSearch ||
       getObjectField(decodeRequest(schema, request), 'query')['rawTraces'] === true;
-    const result = await findJaegerTraces(reads.searches, parseSearch(request, schema, deps.clock.nowMs()));
+    const result = await findJaegerTraces(reads, parseSearch(request, schema, deps.clock.nowMs()));
     deps.reportGaps(result.gaps);
-    yield* streamTraceMessages(openFoundTraces(reads, result), isRaw, deps);
+    yield* streamTraceMessages(result.traces, isRaw, deps);
   };
 }
 

@@ -71,7 +71,7 @@ export function formatSpan(span: PageSpan, { traceId, processId, scopeTags, warn
   spanTags = append(spanTags, formatFieldTag('otel.status_description', statusMessage));
   spanTags = append(spanTags, scopeTags);
   spanTags = append(spanTags, formatFieldTag('w3c.tracestate', traceState));
-  const warnings: AttributeValue[] = Array.isArray(storedWarnings) ? [...storedWarnings] : [];
+  const warnings = Array.isArray(storedWarnings) ? [...(storedWarnings as readonly AttributeValue[])] : [];
   if (warning !== null) warnings.push(warning);
   if (isPlaceholder) warnings.push(placeholderWarning);
   const durationNs = span.endNs > span.startNs ? span.endNs - span.startNs : 0n;

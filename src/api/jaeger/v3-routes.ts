@@ -13,7 +13,7 @@ import type { JsonCodec } from '../json/json-codec.ts';
 import { sendJsonStream } from '../http/streaming.ts';
 import { setReadHeaders, withLookupHeaders } from '../query/freshness.ts';
 import { parseRequestTime } from '../parameters/time-range.ts';
-import { type OpenedTrace, openFoundTraces, openTraces } from '../query/full-trace-reader.ts';
+import { type OpenedTrace, openTraces } from '../query/full-trace-reader.ts';
 import {
   type CompatibilityRequest,
   getBooleanParameter,
@@ -23,7 +23,7 @@ import {
   getStringParameter,
   getStringMapParameter,
 } from '../parameters/parameters.ts';
-import { buildJaegerCondition, findJaegerTraces, type JaegerSearch } from './search.ts';
+import { buildJaegerCondition, findJaegerSummaries, findJaegerTraces, type JaegerSearch } from './search.ts';
 import { JaegerListings } from './listings.ts';
 import { splitSharedSpanIds } from './shared-span-ids.ts';
 import { toJaegerSummaryJson } from './summaries.ts';
@@ -64,7 +64,7 @@ export async function jaegerV3Routes(
     const { searches } = store.getScopedReadApi(principal);
     const search = parseSearch(normalizeParameters(query));
     await setTranslatedQueryWarnings(reply, checkQuery, { traces: buildJaegerCondition(search) });
-    const result = await findJaegerTraces(searches, search);
+    const result = await findJaegerSummaries(searches, search);
     setReadHeaders(reply, store.id, result);
     return { summaries: result.traces.map(toJaegerSummaryJson) };
   });
@@ -75,9 +75,9 @@ export async function jaegerV3Routes(
     const reads = store.getScopedReadApi(principal);
     const search = parseSearch(parameters);
     await setTranslatedQueryWarnings(reply, checkQuery, { traces: buildJaegerCondition(search) });
-    const result = await findJaegerTraces(reads.searches, search);
+    const result = await findJaegerTraces(reads, search);
     setReadHeaders(reply, store.id, result);
-    return sendTraces(reply, openFoundTraces(reads, result), isRaw);
+    return sendTraces(reply, result.traces, isRaw);
   });
 
   server.get<CompatibilityRequest>('/traces/:traceId', readRoute, async ({ params, query, principal }, reply) => {
@@ -100,7 +100,7 @@ export async function jaegerV3Routes(
       yield firstChunk.value;
       yield* chunks;
     })();
-    return sendJsonStream(reply, allChunks, () => void chunks.return());
+    return sendJsonStream(reply, allChunks, { clock, release: () => void chunks.return() });
   }
 }
 

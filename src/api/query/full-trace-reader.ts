@@ -112,6 +112,11 @@ export class FullTraceReader {
     return this.#page.next === null;
   }
 
+  /** The size of the current page, and of the trace's log records. */
+  get memoryBytes(): number {
+    return (this.#page.trace?.length ?? 0) + this.#recordJoiner.bytes;
+  }
+
   /** The gaps of the pages that have been read so far. */
   get gaps(): readonly Gap[] {
     return this.#gaps;

@@ -57,7 +57,8 @@ export async function turnRoutes(
     await reader.acquirePermit();
     setReadHeaders(reply, store.id, result);
     markPageGaps(reply, result.end);
-    return sendJsonStream(reply, serializePage(reads, { ...result, offset }, { reader, json }), () => reader.release());
+    const pieces = serializePage(reads, { ...result, offset }, { reader, json });
+    return sendJsonStream(reply, pieces, { clock, release: () => reader.release() });
   });
 }
 

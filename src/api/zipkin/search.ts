@@ -6,15 +6,14 @@ import { badRequest } from '../../common/errors.ts';
 import { dayMs, nsPerMs, nsPerUs } from '../../common/units.ts';
 import { statusCode } from '../../otlp/constants.ts';
 import { SpanFields } from '../../otlp/span-fields.ts';
-import { everySpan, type SpanCondition, type StringTest, type TraceCondition } from '../../query/language/query.ts';
+import type { SpanCondition, StringTest, TraceCondition } from '../../query/language/query.ts';
 import type { TimeRangeNs } from '../../query/time/time-range.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
-import { withSpanPredicate } from '../jaeger/search.ts';
-import { searchUnpaged, type UnpagedSearchResult } from '../query/unpaged-search.ts';
+import { findFullTraces, type FoundTraces } from '../query/found-traces.ts';
+import { matchEvent } from '../query/span-predicates.ts';
 import type { ListingService } from '../query/listings.ts';
 import { type RawParameters, getPositiveParameter, getStringParameter } from '../parameters/parameters.ts';
 import { formatAnnotation } from './encode-spans.ts';
-import { everyRecord } from '../../query/language/record-condition.ts';
 
 export interface ZipkinSearch {
   readonly traces: TraceCondition;
@@ -72,14 +71,11 @@ export async function parseZipkinSearch(
 }
 
 /** As in Zipkin, the time range applies to a trace's earliest root span, or to its earliest span if it has no root. */
-export function findZipkinTraces(
-  searches: Pick<TraceReadApi['searches'], 'withSearchView'>,
-  search: ZipkinSearch,
-): Promise<UnpagedSearchResult> {
+export function findZipkinTraces(reads: TraceReadApi, search: ZipkinSearch): Promise<FoundTraces> {
   const { fromNs, toNs } = search.time;
   // Widen the range for clock skew: spans of a service whose clock is behind can start before the root.
   const time = { fromNs: fromNs > maxClockSkewNs ? fromNs - maxClockSkewNs : 0n, toNs };
-  return searchUnpaged(searches, { ...search, time }, function* (_, spans) {
+  return findFullTraces(reads, { ...search, time }, function* (_, spans) {
     const fields = new SpanFields();
     let [rootStartNs, earliestStartNs] = [endOfTimeNs, endOfTimeNs];
     for (const [index, { bytes, start, end }] of spans.entries()) {
@@ -141,13 +137,11 @@ function parseAnnotationQuery(query: RawParameters): SpanCondition[] {
     });
 }
 
-/** Annotations are not indexed, so matching one requires decoding the span. */
-const buildAnnotationCondition = (value: string): SpanCondition =>
-  withSpanPredicate(
-    everySpan,
-    ({ events }) => events.some((event) => event.name === value || formatAnnotation(event) === value),
-    everyRecord,
-  );
+/** An annotation is the name of an event, followed by `|{` and its attributes if it has any. A name can contain `|{`. */
+function buildAnnotationCondition(value: string): SpanCondition {
+  const names = [value, ...Array.from(value.matchAll(/\|\{/g), ({ index }) => value.slice(0, index))];
+  return matchEvent(names, (event) => event.name === value || formatAnnotation(event) === value);
+}
 
 /** Zipkin presents a span's status as tags. Returns the status code that the tag denotes, or null. */
 function parseStatusTag(key: string, text: string | null): number | null {

@@ -15,7 +15,7 @@ import {
   getPositiveParameter,
   getRequiredParameter,
 } from '../parameters/parameters.ts';
-import { type OpenedTrace, openFoundTraces, openTraces, FullTraceReader } from '../query/full-trace-reader.ts';
+import { type OpenedTrace, openTraces, FullTraceReader } from '../query/full-trace-reader.ts';
 import { findStoredServiceNames, findZipkinTraces, parseZipkinSearch } from './search.ts';
 import { encodeZipkinSpans } from './encode-spans.ts';
 import { isPermanentGap } from '../../common/gaps.ts';
@@ -87,7 +87,7 @@ export async function zipkinRoutes(
     const trace = await FullTraceReader.openComplete(source, traceId, null);
     if (trace === null) throw new QuorateError('not-found', `${params.traceId} not found`);
     setReadHeaders(reply, store.id, trace.freshness);
-    return sendJsonStream(reply, encodeTrace(trace), () => trace.release());
+    return sendJsonStream(reply, encodeTrace(trace), { clock, release: () => trace.release() });
   });
 
   server.get<CompatibilityRequest>('/api/v2/traceMany', readRoute, async ({ query, principal }, reply) => {
@@ -109,13 +109,13 @@ export async function zipkinRoutes(
     );
     const search = await parseZipkinSearch(query, clock.nowMs(), listings);
     await setTranslatedQueryWarnings(reply, checkQuery, { traces: search.traces });
-    const result = await findZipkinTraces(reads.searches, search);
+    const result = await findZipkinTraces(reads, search);
     setReadHeaders(reply, store.id, result);
-    return sendTraces(reply, openFoundTraces(reads, result));
+    return sendTraces(reply, result.traces);
   });
 
-  const sendTraces = (reply: FastifyReply, traces: AsyncGenerator<OpenedTrace, void, void>): FastifyReply =>
-    sendJsonStream(reply, encodeTraces(traces), () => void traces.return());
+  const sendTraces = (reply: FastifyReply, traces: AsyncGenerator<OpenedTrace, void, void>): Promise<FastifyReply> =>
+    sendJsonStream(reply, encodeTraces(traces), { clock, release: () => void traces.return() });
 
   async function* encodeTrace(trace: FullTraceReader): AsyncGenerator<string, void, void> {
     let separator = '[';

@@ -166,7 +166,14 @@ test('warns of missing parents, of clock skew between hosts, and of placeholders
     placeholderWarnings,
     null,
   ]);
-  expect(listWarnings(encode(page, { isSinglePage: false }))).toEqual([null, null, null, null, placeholderWarnings, null]);
+  expect(listWarnings(encode(page, { isSinglePage: false }))).toEqual([
+    null,
+    null,
+    null,
+    null,
+    placeholderWarnings,
+    null,
+  ]);
 });
 
 test('stored warnings are not tags, and an integer among them does not fail the response', () => {
