@@ -69,10 +69,8 @@ async function measureIngest(quorate: QuorateUnderTest, node: LocalNode): Promis
     await delay(2_000);
     await waitUntilPacked(node, hourMs);
     const isIndexed = async (): Promise<boolean> =>
-      !/^quorate_(packs_unindexed|run_index_pending_packs)\S* [1-9]/m.test(
-        await (await fetch(`${node.http}/metrics`)).text(),
-      );
-    await eventually('the scan indexes', isIndexed, { timeoutMs: hourMs, intervalMs: 500 });
+      !/^quorate_run_index_pending_packs\S* [1-9]/m.test(await (await fetch(`${node.http}/metrics`)).text());
+    await eventually('the run indexes', isIndexed, { timeoutMs: hourMs, intervalMs: 500 });
     // Duplicate marking can outlast packing.
     await waitUntilIdle({ name: 'Quorate', pid: getPid(node) });
   });

@@ -30,7 +30,7 @@ const spansPerTrace = 10;
 const spansPerEntry = 512;
 const entriesPerPack = 20;
 const packedBytesPerSpan = 24;
-/** With the scan indexes and the run indexes. */
+/** With the run indexes. */
 const storedBytesPerSpan = 36;
 const unpackedBytesPerSpan = 80;
 const spansPerMs = 30;
@@ -104,7 +104,6 @@ function createPack(pack: number): PackInfo {
     end: { index: last, term, hash: getHash(last) },
     timeMs: getTimeMs(last),
     trimIndex: emptyLog.index,
-    scanIndex: { bytes: spansPerPack, packChecksum: mix32(pack) >>> 0, partCount: 5 },
   };
 }
 

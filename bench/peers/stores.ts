@@ -42,7 +42,7 @@ const exportsInFlight = 16;
 const idleWindowMs = 1_500;
 const maxIdleCores = 0.06;
 /** A version that lacks one of these metrics has no such backlog. */
-const indexBacklogMetrics = ['quorate_packs_unindexed', 'quorate_run_index_pending_packs'];
+const indexBacklogMetrics = ['quorate_run_index_pending_packs'];
 
 export function* toTraceExports(bodies: Iterable<Buffer>): Generator<OtlpExport, void, void> {
   for (const body of bodies) yield { signal: 'traces', body };

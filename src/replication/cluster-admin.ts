@@ -7,7 +7,6 @@ import { isEmptyRange } from '../store/blocks/block-summary.ts';
 import type { DeletionList } from '../store/log/deletion-list.ts';
 import { isApMode } from '../store/log/log-metadata.ts';
 import { groupCompleteDeletions } from '../store/log/tombstone-record.ts';
-import type { ScanIndexTotals } from '../store/packs/pack-catalog.ts';
 import type { TombstoneSet } from '../store/tombstone-set.ts';
 import { BackupRegistry } from './backup-registry.ts';
 import { DigestService, type StoreDigest } from './digest-service.ts';
@@ -119,10 +118,6 @@ export class ClusterAdmin {
   get runIndexTotals(): { readonly bytes: number; readonly pendingPackCount: number } {
     const pendingPackCount = this.#node.group?.runIndexer.pendingPackCount ?? 0;
     return { bytes: this.#node.context.packs.runs.bytes, pendingPackCount };
-  }
-
-  get scanIndexTotals(): ScanIndexTotals {
-    return this.#node.context.packs.catalog.scanIndexTotals;
   }
 
   /** The number of packs that were read from disk since startup. */

@@ -45,8 +45,8 @@ import { IngestMonitor } from './maintenance/ingest-monitor.ts';
 import type { KnownFaults } from './maintenance/known-faults.ts';
 import { Packer } from './maintenance/packer.ts';
 import { computeWindowBounds, type TrimGuard } from './maintenance/retention.ts';
+import { RunIndexVerifier } from './maintenance/run-index-verifier.ts';
 import { RunIndexer } from './maintenance/run-indexer.ts';
-import { ScanIndexer } from './maintenance/scan-indexer.ts';
 import { Scrubber } from './maintenance/scrub.ts';
 import { SegmentBuilder } from './maintenance/segment-builder.ts';
 import { TracePurger } from './maintenance/trace-purger.ts';
@@ -168,7 +168,6 @@ export class LogGroup {
   readonly #consumers: readonly LogConsumer[];
   readonly #appendReceiver: AppendReceiver;
   readonly #segmentBuilder: SegmentBuilder;
-  readonly #scanIndexer: ScanIndexer;
   readonly runIndexer: RunIndexer;
   /** The jobs that this group stops and awaits. The trace index and the local log own the others. */
   readonly #jobs: readonly BackgroundJob[];
@@ -238,22 +237,18 @@ export class LogGroup {
     const isPacking = (): boolean => this.packer.status.state === 'on';
     this.#segmentBuilder = new SegmentBuilder({ ...context, index, isUnpurged, isPacking });
     this.duplicateMarker = new DuplicateMarker({ ...context, index, isBusy });
-    const indexerOptions = {
+    this.runIndexer = new RunIndexer({
       ...context,
       isLearner: () => !isVoter(replica.configuration.configuration, self),
       getFormatLevel: () => replica.status.formatLevel,
       recordCommitAndFormatLevel: (level: number) => replica.recordCommitAndFormatLevel(level),
-    };
-    this.#scanIndexer = new ScanIndexer(indexerOptions);
-    this.runIndexer = new RunIndexer({
-      ...indexerOptions,
       columnCacheBytes: context.segments.capacityBytes,
       ingestMonitor: components.ingestMonitor,
       isPurging: () => this.purger.isActive,
     });
     this.scrubber = Scrubber.start({
       ...context,
-      indexers: [this.#scanIndexer, this.runIndexer],
+      runIndexVerifier: new RunIndexVerifier({ ...context, isStopped: () => this.runIndexer.job.isStopped }),
       index,
       getAppliedIndex: () => replica.status.applied,
       isBusy,
@@ -286,7 +281,6 @@ export class LogGroup {
       this.scrubber,
       this.purger,
       this.packer,
-      this.#scanIndexer,
       this.runIndexer,
       this.#segmentBuilder,
       this.duplicateMarker,
@@ -522,7 +516,6 @@ export class LogGroup {
     this.duplicateMarker.poll();
     this.#segmentBuilder.poll();
     this.packer.poll();
-    this.#scanIndexer.poll();
     this.runIndexer.poll();
     this.localWrites.poll();
     this.markerFetcher.poll();

@@ -101,22 +101,20 @@ export function listPackVersions(packStore: KeyValueState | undefined): PackOnDi
   });
 }
 
-/** Whether a key is that of a part of a scan index, or of a chunk of a run index. */
-export const isIndexPart = (key: ByteKey): boolean =>
-  key.length === packKeyBytes + 1 || parseChunkKey(fromByteKey(key)) !== null;
+/** Whether a key is that of a chunk of a run index. */
+export const isIndexPart = (key: ByteKey): boolean => parseChunkKey(fromByteKey(key)) !== null;
 
 /** For each part of an index, the packs from which it was derived. */
 const packsByIndexPart = new WeakMap<Uint8Array, readonly PackOnDisk[]>();
 
 /** Call this before each write to the pack store. */
 export function recordIndexPart({ contents }: KeyValueState, key: ByteKey, value: Uint8Array | undefined): void {
-  if (value === undefined || !isIndexPart(key)) return;
   const run = parseChunkKey(fromByteKey(key));
-  const packs = (run === null ? [key.slice(0, -1)] : contents.keys(...catalogKeyBounds)).flatMap((packKey) => {
-    const [range, record] = [parseRange(packKey), contents.get(packKey)];
-    return range === null || record === undefined || (run !== null && !overlaps(run, range))
-      ? []
-      : unpack(range, record);
+  if (value === undefined || run === null) return;
+  const packs = contents.keys(...catalogKeyBounds).flatMap((packKey) => {
+    const range = parseRange(packKey);
+    const record = contents.get(packKey);
+    return range === null || record === undefined || !overlaps(run, range) ? [] : unpack(range, record);
   });
   packsByIndexPart.set(value, packs);
 }

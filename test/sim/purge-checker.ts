@@ -112,14 +112,14 @@ export class PurgeChecker {
    */
   checkPacks(node: NodeId, cleanTo: LogIndex): void {
     this.#checkPackContents(node, cleanTo, this.#disks.get(node)?.packVersions ?? [], 'disk');
-    this.#checkPackContents(node, cleanTo, this.#disks.get(node)?.indexedPacks ?? [], 'scan index');
+    this.#checkPackContents(node, cleanTo, this.#disks.get(node)?.indexedPacks ?? [], 'run index');
   }
 
   #checkPackContents(
     node: NodeId,
     cleanTo: LogIndex,
     packs: readonly PackOnDisk[],
-    location: 'disk' | 'scan index' | 'memory',
+    location: 'disk' | 'run index' | 'memory',
   ): void {
     for (const pack of packs) {
       if (this.#checkedPacks.get(pack) === cleanTo) continue;

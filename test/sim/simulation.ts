@@ -499,7 +499,7 @@ class Simulation {
         for (const entry of view.packs.find(first)?.entries ?? []) this.#purgeChecker.onWritten(node.id, entry);
       if (state === 'dropped') this.#runEnds.delete(`${node.id} ${first}`);
       if (state === 'packed' && record.runIndex !== undefined) this.#onRunListed(node, first, record.runIndex.last);
-      if (state === 'packed' && (record.scanIndex ?? record.runIndex) !== undefined) continue;
+      if (state === 'packed' && record.runIndex !== undefined) continue;
       if (state === 'skipped') this.#marks.add('skipped range');
       else if (state === 'packed' && deletedIndexes.size === 0) this.#marks.add('pack restored to catalog');
       else if (state === 'packed') {

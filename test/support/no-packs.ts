@@ -12,7 +12,7 @@ export const noPacks = {
     eraseDroppedPacks: async (): Promise<void> => undefined,
   },
   packer: { repackGaps: async (): Promise<void> => undefined },
-  indexers: [],
+  runIndexVerifier: { verify: async () => true },
   // With no capacity, nothing is shared between the tests that use this object.
   segments: new SegmentCache(0),
 };

@@ -25,11 +25,9 @@ export const waitUntilPacked = (node: LocalNode, timeoutMs = hangTimeoutMs): Pro
     { timeoutMs, intervalMs: 200 },
   );
 
-/** Resolves once all packs of the node have a scan index, and no run is waiting for its own. */
+/** Resolves once no run of the node is waiting for its index. */
 export async function waitUntilIndexed({ id, http }: LocalNode, timeoutMs = hangTimeoutMs): Promise<void> {
-  const isIndexed = async (): Promise<boolean> =>
-    (await fetchMetric(http, 'quorate_packs_unindexed')) === 0 &&
-    (await fetchMetric(http, 'quorate_run_index_pending_packs')) === 0;
+  const isIndexed = async (): Promise<boolean> => (await fetchMetric(http, 'quorate_run_index_pending_packs')) === 0;
   await eventually(`${id} to index its packs`, isIndexed, { timeoutMs, intervalMs: 200 });
 }
 

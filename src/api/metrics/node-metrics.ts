@@ -118,16 +118,11 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, metric
     ],
     quorate_packs: ['Number of packs on this node.', () => cluster.packingStatus?.packCount ?? 0],
     quorate_packed_bytes: ['Size of the packs on this node in bytes.', () => cluster.packingStatus?.bytes ?? 0],
-    quorate_packs_unindexed: [
-      'Number of packs on this node that have no scan index yet. Queries on them are slower.',
-      () => cluster.scanIndexTotals.unindexedPackCount,
-    ],
     quorate_run_index_pending_packs: [
       'Number of packs that are waiting for the index of their run. Queries are slower while it is high.',
       () => cluster.runIndexTotals.pendingPackCount,
     ],
     quorate_run_index_bytes: ['Size of the run indexes in bytes.', () => cluster.runIndexTotals.bytes],
-    quorate_scan_index_bytes: ['Size of the scan indexes of the packs in bytes.', () => cluster.scanIndexTotals.bytes],
     quorate_packed_entry_bytes: [
       'Size that the packed log entries had before they were packed, in bytes.',
       () => cluster.packingStatus?.entryBytes ?? 0,

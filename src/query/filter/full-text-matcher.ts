@@ -13,6 +13,8 @@ const ignoredFields = new Set(['schemaUrl', 'entityRefs']);
 export class FullTextMatcher {
   /** The longest substring that the text and all its escaped forms share. It can be empty. */
   readonly commonSubstring: Buffer;
+  /** Whether a string matches exactly if its bytes contain one of `encodedForms`. */
+  readonly isDecidedByBytes: boolean;
   readonly #forms: readonly { readonly text: string; readonly bytes: Buffer }[];
 
   constructor(text: string) {
@@ -22,10 +24,17 @@ export class FullTextMatcher {
       text: form,
       bytes: Buffer.from(form),
     }));
+    // Decoding replaces invalid bytes, and can drop a byte order mark.
+    this.isDecidedByBytes = text.isWellFormed() && !/[\ufeff\ufffd]/.test(text);
     const unescapedRuns = text.match(/[ !#-[\]-~]+/g) ?? [];
     this.commonSubstring = Buffer.from(
       unescapedRuns.reduce((longest, run) => (run.length > longest.length ? run : longest), ''),
     );
+  }
+
+  /** Every matching message contains one of these. */
+  get encodedForms(): Buffer[] {
+    return this.#forms.map(({ bytes }) => bytes);
   }
 
   /** Whether any string in the message in bytes[start, end) contains the text. */

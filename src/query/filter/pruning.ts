@@ -7,7 +7,6 @@ import { type SeriesLabels, getStepLimitNs, isEmptyRange } from '../../store/blo
 import { hashServiceName } from '../../store/blocks/summarizer.ts';
 import { type SummarizedBlock, unknownBlock, type WindowSummary } from '../../store/index/window-summary.ts';
 import { getConditionHandler } from './condition-kinds.ts';
-import { compilePackPruner, type PackPruner } from './pack-pruning.ts';
 import type { SpanCondition } from '../language/query.ts';
 import {
   type SeriesPredicate,
@@ -35,8 +34,6 @@ export interface Pruner {
   readonly evaluate: (labels: SeriesLabels | null, durations?: DurationBounds) => boolean | null;
   /** The value filter shards that the condition needs, in ascending order. */
   readonly filterShards: readonly number[];
-  /** Null if the scan index cannot rule out a pack. */
-  readonly packPruner: PackPruner | null;
   /** Whether the window has any candidate before value filters are applied. Cheaper than `findCandidates`. */
   hasCandidates(window: WindowSummary): Generator<void, boolean, void>;
   /**
@@ -62,7 +59,6 @@ export function compilePruner(condition: SpanCondition, contents: 'spans' | 'rec
       return result === maybe ? null : result === yes;
     },
     filterShards: [...shards].toSorted((a, b) => a - b),
-    packPruner: compilePackPruner(condition),
     *hasCandidates(window) {
       for (const candidate of scanCandidates(window, bindPredicate(window.names, null))) {
         if (candidate !== null) return true;

@@ -83,7 +83,6 @@ export class LocalJoinSource implements JoinSource {
       : ({
           task: traceIdsTask,
           params,
-          needsPacks: times === 'extent',
           merge: ({ output }) => merge(output),
         } satisfies ColumnSink<typeof params, TraceBatch>);
     const scan = new WindowScan(this.#view, { ...request, among }, this.#options, {
@@ -218,7 +217,7 @@ class WindowScan {
   /** Returns the size of the packs that take as long to scan as the windows. */
   #estimateCostBytes(windows: readonly ScanWindow[]): number {
     const { columns } = this.#sink;
-    const canUseRuns = this.#scan.isDecidedByColumns && columns !== undefined && columns.needsPacks !== true;
+    const canUseRuns = this.#scan.isDecidedByColumns && columns !== undefined;
     const hasRun = ({ packs, first, last }: ScanWindow): boolean => (packs?.runs?.list(first, last).length ?? 0) > 0;
     return sumCounts(windows.map((window) => window.bytes / (canUseRuns && hasRun(window) ? runSpeedup : 1)));
   }
@@ -259,7 +258,7 @@ class WindowScan {
         get waveSize() {
           return scan.waveSize;
         },
-        findCandidates: async (window) => (await scan.findCandidates(window)).filter(isSelected),
+        findCandidates: async (window, entries) => (await scan.findCandidates(window, entries)).filter(isSelected),
       },
       grouping: 'convert',
       windows,

@@ -51,7 +51,7 @@ export async function scanMatchingSpans(
     const selection = { condition, visitedRecords, time };
     if (source !== undefined) return visitRemoteSpans({ ...selection, table, rows }, view, source, sink.addSpan);
     const matches = {
-      time: intersectTimeRanges(time, widenToSeconds(table.getTimeRange(rows))),
+      time: intersectTimeRanges(time, table.getTimeRange(rows)),
       traces: { mode: 'only', traceIds: await view.executor.run(table.selectIds(rows)) },
     } as const;
     scans.push(await scanSpans({ ...selection, ...matches, isDistinct: true }, view, sink, isDone));
@@ -104,14 +104,8 @@ export async function scanMatchingSpans(
   };
 }
 
-/** A run index cannot decide a bound within a second. */
-const widenToSeconds = ({ fromNs, toNs }: TimeRangeNs): TimeRangeNs => ({
-  fromNs: fromNs - (fromNs % nsPerSecond),
-  toNs: toNs - (toNs % nsPerSecond) + nsPerSecond - 1n,
-});
-
 function getRootTime(table: TraceTable, rows: Uint32Array): TimeRangeNs {
-  const { fromNs, toNs } = widenToSeconds(table.getTimeRange(rows));
+  const { fromNs, toNs } = table.getTimeRange(rows);
   return intersectTimeRanges(allTime, { fromNs: fromNs - rootMarginNs, toNs: toNs + rootMarginNs });
 }
 

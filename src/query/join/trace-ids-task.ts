@@ -61,9 +61,9 @@ class TraceIdCollector implements PartCollector<TraceBatch> {
     this.#ids.push(kernel.copyBytes(kernel.op.collectTraceIds(ids, count), bytes));
     this.memoryBytes += bytes;
     if (times === undefined) return;
-    const { starts, areTicks } = yield* part.readStarts();
+    const starts = yield* part.readStarts();
     const durations = times === 'extent' ? yield* part.readDurations() : none;
-    const timesNs = kernel.op.collectTraceTimes(ids, count, slotTraces, slotCount, starts, areTicks, durations);
+    const timesNs = kernel.op.collectTraceTimes(ids, count, slotTraces, slotCount, starts, durations);
     this.#timesNs.push(kernel.copyBytes(timesNs, bytes));
     this.memoryBytes += bytes;
   }

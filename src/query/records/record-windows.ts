@@ -10,15 +10,20 @@ import { compilePruner } from '../filter/pruning.ts';
 import { everySpan } from '../language/query.ts';
 import type { ReadView, ScanWindow, ViewWindow } from '../read-view.ts';
 import { allTime, getStartUpperBound, type TimeRangeNs, toRecordTimeRange } from '../time/time-range.ts';
-import { type CandidateBlock, estimateBlockBytes, findCandidateBlocks, groupBlocks } from '../scan/candidate-blocks.ts';
+import {
+  type CandidateBlock,
+  type EntryTest,
+  estimateBlockBytes,
+  findCandidateBlocks,
+  groupBlocks,
+} from '../scan/candidate-blocks.ts';
 import { runScanLoop, type RunVisitor } from '../scan/scan-loop.ts';
 import type { SpanSink } from '../scan/span-sink.ts';
 import type { SpanVisitor } from '../spans/span-slice.ts';
 
 /** A `SpanScan` of stored records. */
 export interface RecordScan {
-  readonly findCandidates: (window: ViewWindow) => Promise<CandidateBlock[]>;
-  readonly pruneByRuns: (blocks: readonly CandidateBlock[]) => Promise<CandidateBlock[]>;
+  readonly findCandidates: (window: ViewWindow, includes?: EntryTest | null) => Promise<CandidateBlock[]>;
   readonly visit: (blocks: readonly CandidateBlock[], visitRecord: SpanVisitor) => Promise<void>;
 }
 
@@ -94,7 +99,7 @@ export async function scanRecordsWithinBudget(view: ReadView, plan: RecordScanPl
       const isOutside = getStartUpperBound(window.times, spanTime, 'records') === null;
       // Reading the summary of a window also takes time.
       if (isOutside) outliers.bytes += window.bytes / scanSpeedup;
-      for (const blocks of groupBlocks(await scan.pruneByRuns(await scan.findCandidates(window)), 'read')) {
+      for (const blocks of groupBlocks(await scan.findCandidates(window), 'read')) {
         if (isOutside) outliers.bytes += sumCounts(blocks.map(estimateBlockBytes));
         if (!isOverBudget()) await scan.visit(blocks, visit);
       }
@@ -130,8 +135,8 @@ export async function scanRecordColumns(
       get waveSize() {
         return scan.waveSize;
       },
-      async findCandidates(window) {
-        const blocks = await scan.findCandidates(window);
+      async findCandidates(window, includes) {
+        const blocks = await scan.findCandidates(window, includes);
         if (outside.has(window)) remainingBytes -= sumCounts(blocks.map(estimateBlockBytes));
         return blocks;
       },

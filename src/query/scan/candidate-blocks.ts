@@ -2,13 +2,11 @@
 import { KiB } from '../../common/units.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import { filterShardCount } from '../../store/blocks/value-filter.ts';
-import { findFirstEndingAtOrAfter } from '../../store/packs/pack-format.ts';
 import type { Segment } from '../../store/segments/segment.ts';
 import { type Pruner, compilePruner } from '../filter/pruning.ts';
 import type { ScanPlatform, ViewWindow } from '../read-view.ts';
 import { getStartUpperBound, type TimeRangeNs } from '../time/time-range.ts';
 import { everySpan } from '../language/query.ts';
-import { WindowPruner } from './window-pruner.ts';
 
 export interface CandidateBlock {
   readonly window: ViewWindow;
@@ -17,17 +15,16 @@ export interface CandidateBlock {
   readonly boundNs: bigint;
 }
 
+export type EntryTest = (index: number) => boolean;
+
 /** Returns the blocks that may hold a span or log record that starts in `time` and passes the pruner. */
 export async function findCandidateBlocks(
   window: ViewWindow,
   conditionPruner: Pruner,
   time: TimeRangeNs,
   { codec, executor }: Pick<ScanPlatform, 'codec' | 'executor'>,
-  windowPruner = conditionPruner.packPruner && new WindowPruner(conditionPruner.packPruner, codec),
+  includes: EntryTest = () => true,
 ): Promise<CandidateBlock[]> {
-  // The scan index comes first, because it is much cheaper to read than the summary.
-  const ranges = windowPruner === null ? [window] : await windowPruner.prune(window);
-  if (ranges.length === 0) return [];
   const pruner =
     window.hasUntrustedSummary === true ? compilePruner(everySpan, conditionPruner.contents) : conditionPruner;
   const summary = await window.summary();
@@ -51,8 +48,7 @@ export async function findCandidateBlocks(
     const { index } = block;
     const boundNs = getStartUpperBound(block, occupiedTime, pruner.contents);
     // The summary of a window in memory keeps growing after the view is opened.
-    if (boundNs !== null && index >= (ranges[findFirstEndingAtOrAfter(ranges, index)]?.first ?? Infinity))
-      candidates.push({ window, index, boundNs });
+    if (boundNs !== null && index <= window.last && includes(index)) candidates.push({ window, index, boundNs });
   }
   return candidates;
 }

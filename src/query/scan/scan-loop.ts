@@ -3,10 +3,20 @@
  * their indexes, and all other blocks through their segments.
  */
 import type { EntryRange } from '../../store/packs/pack-format.ts';
+import { sumCounts } from '../counts.ts';
 import type { ReadView, ViewWindow } from '../read-view.ts';
 import { BestFirstQueue, type BoundedItem } from './best-first-queue.ts';
-import { type CandidateBlock, findHighestBound, groupBlocks } from './candidate-blocks.ts';
-import { endsBatch, type RemainingEntries, type RunGroup, runsPerBatch } from './run-scan.ts';
+import { type CandidateBlock, type EntryTest, findHighestBound, groupBlocks } from './candidate-blocks.ts';
+import {
+  countCommonEntries,
+  divideByRuns,
+  endsBatch,
+  listRemainingEntries,
+  type WindowEntries,
+  type RemainingEntries,
+  type RunGroup,
+  runsPerBatch,
+} from './run-scan.ts';
 
 type BlockGroup = readonly CandidateBlock[];
 
@@ -14,7 +24,7 @@ type BlockGroup = readonly CandidateBlock[];
 type ScanItem = BoundedItem & { readonly bytes: number; readonly windows: readonly ViewWindow[] } & (
     | { readonly kind: 'run'; readonly run: EntryRange }
     /** Entries that have not been pruned by the summary of their window yet. */
-    | { readonly kind: 'window'; readonly includes: (index: number) => boolean }
+    | { readonly kind: 'window'; readonly includes: EntryTest | null }
     | { readonly kind: 'blocks'; readonly blocks: BlockGroup }
   );
 type ItemOf<Kind> = Extract<ScanItem, { readonly kind: Kind }>;
@@ -27,7 +37,10 @@ export interface RunVisitor {
 }
 
 export interface ScanLoop<Window extends ViewWindow> {
-  readonly scan: { readonly waveSize: number; findCandidates(window: ViewWindow): Promise<CandidateBlock[]> };
+  readonly scan: {
+    readonly waveSize: number;
+    findCandidates(window: ViewWindow, includes: EntryTest | null): Promise<CandidateBlock[]>;
+  };
   readonly grouping: 'read' | 'convert';
   readonly windows: readonly Window[];
   /** Returns an upper bound on the relevant start times in a window, or null if it has none. */
@@ -70,9 +83,6 @@ export async function runTrackedScanLoop<Window extends ViewWindow>(
   return rest;
 }
 
-const countCommonEntries = (a: EntryRange, b: EntryRange): number =>
-  Math.min(a.last, b.last) - Math.max(a.first, b.first) + 1;
-
 const estimateEntryBytes = ({ bytes, first, last }: ViewWindow): number => bytes / Math.max(1, last - first + 1);
 
 class ScanLoopState<Window extends ViewWindow> {
@@ -86,35 +96,26 @@ class ScanLoopState<Window extends ViewWindow> {
 
   constructor(loop: ScanLoop<Window>) {
     this.#loop = loop;
-    const runs = new Map<EntryRange, ItemOf<'run'>>();
     for (const window of loop.windows) {
       const boundNs = loop.getBoundNs(window);
       if (boundNs === null) continue;
       this.#boundsNs.set(window, boundNs);
       this.#totalBytes += window.bytes;
-      const listed = loop.runs === null ? [] : (window.packs?.runs?.list(window.first, window.last) ?? []);
-      const windowRuns = listed.filter((run) => loop.runs?.accepts?.(run) !== false);
-      let otherCount = window.last - window.first + 1;
-      for (const run of windowRuns) {
-        const [item, count] = [runs.get(run), countCommonEntries(window, run)];
-        otherCount -= count;
-        runs.set(run, {
-          kind: 'run',
-          run,
-          tieBreaker: '',
-          boundNs: item !== undefined && item.boundNs > boundNs ? item.boundNs : boundNs,
-          bytes: (item?.bytes ?? 0) + count * estimateEntryBytes(window),
-          windows: [...(item?.windows ?? []), window],
-        });
-      }
-      const includes = (index: number): boolean => windowRuns.every(({ first, last }) => index < first || index > last);
-      if (otherCount > 0) this.#queueWindow(window, otherCount, includes);
     }
-    for (const item of runs.values()) this.#queue.push(item);
+    const { runs, others } = divideByRuns(
+      this.#boundsNs,
+      (run) => loop.runs !== null && loop.runs.accepts?.(run) !== false,
+    );
+    for (const entries of others) this.#queueWindow(entries);
+    for (const { run, windows, boundNs } of runs) {
+      const bytes = sumCounts(windows.map((window) => countCommonEntries(window, run) * estimateEntryBytes(window)));
+      this.#queue.push({ kind: 'run', run, tieBreaker: '', boundNs, bytes, windows });
+    }
   }
 
-  #queueWindow(window: ViewWindow, entryCount: number, includes: (index: number) => boolean): number {
-    const [boundNs, bytes] = [this.#boundsNs.get(window) as bigint, entryCount * estimateEntryBytes(window)];
+  #queueWindow({ window, count, includes }: WindowEntries): number {
+    const boundNs = this.#boundsNs.get(window) as bigint;
+    const bytes = count * estimateEntryBytes(window);
     this.#queue.push({ kind: 'window', tieBreaker: '', boundNs, bytes, windows: [window], includes });
     return bytes;
   }
@@ -147,11 +148,7 @@ class ScanLoopState<Window extends ViewWindow> {
 
   async #expandWindow({ windows, includes, bytes }: ItemOf<'window'>): Promise<void> {
     const { scan, grouping } = this.#loop;
-    const candidates = await scan.findCandidates(windows[0] as ViewWindow);
-    const groups = groupBlocks(
-      candidates.filter(({ index }) => includes(index)),
-      grouping,
-    );
+    const groups = groupBlocks(await scan.findCandidates(windows[0] as ViewWindow, includes), grouping);
     if (groups.length === 0) this.#doneBytes += bytes;
     for (const blocks of groups) {
       const boundNs = findHighestBound(blocks);
@@ -169,15 +166,9 @@ class ScanLoopState<Window extends ViewWindow> {
         endsBatch((wave.at(-1) as ItemOf<'run'>).run));
     while (!isFull() && queue.first?.kind === 'run') wave.push(queue.pop() as ItemOf<'run'>);
     for (const [position, remaining] of (await visitor.visit(wave)).entries()) {
-      const { run, windows, bytes } = wave[position] as ItemOf<'run'>;
-      this.#doneBytes += bytes;
-      if (remaining === null) continue;
-      for (const window of windows) {
-        const flags = remaining.subarray(Math.max(0, window.first - run.first), window.last + 1 - run.first);
-        const count = flags.reduce((sum, flag) => sum + flag, 0);
-        if (count > 0)
-          this.#doneBytes -= this.#queueWindow(window, count, (index) => remaining[index - run.first] === 1);
-      }
+      const item = wave[position] as ItemOf<'run'>;
+      this.#doneBytes += item.bytes;
+      for (const entries of listRemainingEntries(item, remaining)) this.#doneBytes -= this.#queueWindow(entries);
     }
   }
 }

@@ -104,7 +104,9 @@ function* collectRuns<Output>(
         let maxKernelBytes = Infinity;
         for (const [position, run] of selectedRuns.entries()) {
           if (collector.memoryBytes > maxBatchOutputBytes || kernel.op.getHeapBytes() > maxKernelBytes) break;
-          deferredEntries.push(run.isClosed ? null : yield* session.collect(kernel, position, bounds, collector));
+          deferredEntries.push(
+            run.state === 'unusable' ? null : yield* session.collect(kernel, position, bounds, collector),
+          );
           maxKernelBytes = Math.min(maxKernelBytes, kernel.op.getHeapBytes() + maxBatchKernelBytes);
         }
         return session.columnarSpanCount === 0 ? null : yield* collector.finish();
@@ -114,9 +116,9 @@ function* collectRuns<Output>(
       if (!isIndexUnusable(error)) throw error;
       const failed = runs[deferredEntries.length];
       // A failure after the last run cannot be attributed, so none of them is used.
-      if (failed === undefined || deferredEntries.length === end || failed.isClosed)
+      if (failed === undefined || deferredEntries.length === end || failed.state === 'unusable')
         return { output: null, deferredEntries: selectedRuns.map(() => null) };
-      failed.close();
+      failed.close('unusable');
       if (deferredEntries.some((entries) => entries !== null)) end = deferredEntries.length + 1;
     }
   }

@@ -55,7 +55,7 @@ export const arrivalsTask = defineColumnTask<ColumnParams, SpanNumbers>('arrival
 
 export interface SpanTally {
   readonly count: number;
-  /** The latest start, which a run index rounds up to a second. */
+  /** The latest start, as the nearest double. */
   readonly lastStartNs: number;
 }
 
@@ -67,10 +67,10 @@ class TallyCollector implements PartCollector<SpanTally> {
   *add({ part, mask }: PartSelection): WaitingJob<void> {
     const { kernel, slotCount } = part;
     const { op } = kernel;
-    const { starts, areTicks } = yield* part.readStarts();
+    const starts = yield* part.readStarts();
     // All selected slots are treated as one trace.
     const slotTraces = op.choose(mask, slotCount, 0, 0, rejected);
-    const timesNs = op.collectTraceTimes(op.createVector(0, 1), 1, slotTraces, slotCount, starts, areTicks, none);
+    const timesNs = op.collectTraceTimes(op.createVector(0, 1), 1, slotTraces, slotCount, starts, none);
     this.#lastStartNs = Math.max(
       this.#lastStartNs,
       new Float64Array(kernel.copyBytes(timesNs, 16).buffer)[1] as number,

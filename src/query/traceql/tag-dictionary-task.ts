@@ -106,8 +106,8 @@ class DictionaryReader {
 
   /** Returns the run's candidates. `isWhole` means that only visibility can exclude a span of the run. */
   *read(kernel: Kernel, run: RunReader, isWhole: boolean): WaitingJob<Set<TagHolder>> {
-    const { scopes, directory } = yield* run.readHeader();
-    const { parts, uncoveredEntries } = directory.layout;
+    const scopes = yield* run.readScopes();
+    const { parts, uncoveredEntries } = run.directory.layout;
     if (uncoveredEntries.length > 0) throw new ColumnUnavailableError();
     const dictionary = yield* this.#findDictionary(kernel, run);
     const areScopesProven = isWhole && !(this.#source.overridesScope && dictionary !== null);
@@ -190,13 +190,11 @@ export const tagDictionaryTask: RunTask<DictionaryParams, DictionaryTags> = {
       const session = new RunSession(input, context);
       const source = findSource(params.subject) as TagSource;
       const reader = new DictionaryReader(source, Visibility.fromPortable(spec.visibility));
-      // With the directories of all runs, one exchange fetches their dictionaries, which are stored as part 0.
-      const layouts = yield* session.readLayouts();
-      for (const [position, run] of session.batch.runs.entries()) if (layouts[position] !== null) run.candidates = [0];
+      yield* session.readLayouts();
       const holdersByRun: (Set<TagHolder> | null)[] = runs.map(() => null);
       const mark = kernel.op.markScratch();
       for (const [position, run] of session.batch.runs.entries()) {
-        if (run.isClosed || reader.tags.size >= params.limit) continue;
+        if (run.state === 'unusable' || reader.tags.size >= params.limit) continue;
         const hasNoDeletions = tombstoneIndex === null || runs[position]?.isPurged === true;
         const isWhole = hasNoDeletions && params.areInRange[position] === true;
         try {
@@ -204,7 +202,7 @@ export const tagDictionaryTask: RunTask<DictionaryParams, DictionaryTags> = {
         } catch (error) {
           if (!isIndexUnusable(error)) throw error;
         }
-        run.close();
+        run.close('done');
         kernel.op.releaseScratch(mark);
       }
       const { tags, spanCount } = reader;

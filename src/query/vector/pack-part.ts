@@ -5,12 +5,13 @@ import type { LogIndex } from '../../raft/types.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { mayContainSubstring } from '../../store/packs/pack-column.ts';
 import {
-  defineSpanIdProbe,
   defineTextColumn,
   durationColumn,
+  endColumn,
   entryColumn,
   scopeColumn,
   slotTraceColumn,
+  spanIdColumn,
   startColumn,
   startRangeColumn,
   traceIdColumn,
@@ -112,21 +113,27 @@ export class PackPart implements Part {
     return false;
   }
 
-  *mayHaveSpanId(id: string): WaitingJob<boolean> {
-    return (yield* this.reader.read(defineSpanIdProbe(id))).mayBePresent;
-  }
-
   *readSteps(bounds: StepBounds): WaitingJob<PartSteps> {
     const { minNs, maxNs } = yield* this.reader.read(startRangeColumn);
-    return yield* bounds.ofTimes.assign(this, minNs, maxNs, () => this.#readStartTimes());
+    return yield* bounds.ofTimes.assign(this, minNs, maxNs, () => this.readStarts());
   }
 
-  *#readStartTimes(): WaitingJob<Address> {
+  *readStarts(): WaitingJob<Address> {
     return this.kernel.put((yield* this.reader.read(startColumn)).words);
   }
 
-  *readStarts(): ReturnType<Part['readStarts']> {
-    return { starts: yield* this.#readStartTimes(), areTicks: false };
+  *readEnds(): WaitingJob<Address> {
+    return this.kernel.put((yield* this.reader.read(endColumn)).words);
+  }
+
+  *readSpanIds(): WaitingJob<Address> {
+    return this.kernel.put((yield* this.reader.read(spanIdColumn)).ids);
+  }
+
+  *readParentIds(): WaitingJob<Vector> {
+    const { ids, parents } = yield* this.reader.read(spanIdColumn);
+    const { kernel } = this;
+    return kernel.op.locateSpanIds(kernel.put(ids), kernel.putVector(parents), this.slotCount);
   }
 
   *readDurations(): WaitingJob<Doubles> {

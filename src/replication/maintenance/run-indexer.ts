@@ -1,57 +1,87 @@
-/** Builds and verifies the indexes of runs of packs (rules P15 to P17 in docs/protocol.md). */
+/**
+ * Builds the missing indexes of runs of packs (rules P15 to P18 in docs/protocol.md). This one path covers new packs,
+ * packs from other nodes, indexes in an earlier format, and those that a purge or corruption has removed. Queries read
+ * the packs or the earlier index until then, so nothing waits for an index.
+ */
+import { toError } from '../../common/errors.ts';
+import type { Logger } from '../../common/logger.ts';
+import { BackgroundJob } from '../../platform/background-job.ts';
+import { Backoff } from '../../platform/backoff.ts';
+import { WorkerCrashError } from '../../platform/compute.ts';
+import { minFormatLevelForIndexing } from '../../raft/format-level.ts';
 import type { PackInfo } from '../../store/packs/pack-catalog.ts';
-import { computeMaxRunBytes, planRuns } from '../../store/packs/run-planner.ts';
-import { type BuiltRunIndex, encodeRunRecords } from '../../store/packs/run-records.ts';
-import type { IndexedRun } from '../../store/packs/run-store.ts';
-import { buildRunIndexTask, verifyRunIndexTask } from '../../store/runs/run-builder.ts';
-import {
-  Indexer,
-  type IndexerOptions,
-  type IndexKind,
-  type IndexSource,
-  type RunTask,
-  type StoredIndex,
-} from './indexer.ts';
+import type { EntryRange } from '../../store/packs/pack-format.ts';
+import { maxLogIndex } from '../../store/packs/pack-store.ts';
+import { computeMaxRunBytes, measureDecodedBytes, planRuns } from '../../store/packs/run-planner.ts';
+import { type BuiltRunIndex, encodeRunRecords, isCurrentFormat } from '../../store/packs/run-records.ts';
+import { buildRunIndexTask } from '../../store/runs/run-builder.ts';
+import { BackgroundRunner } from './background-runner.ts';
+import type { DiskSpaceMonitor } from './disk-space-monitor.ts';
+import { IndexSpace } from './index-space.ts';
 import type { IngestMonitor } from './ingest-monitor.ts';
+import type { PackerOptions } from './packer.ts';
 
-export interface RunIndexerOptions extends IndexerOptions {
+export interface RunIndexerOptions extends Pick<
+  PackerOptions,
+  'platform' | 'limits' | 'log' | 'packs' | 'hardState' | 'isLearner' | 'recordCommitAndFormatLevel'
+> {
+  readonly logger: Logger;
+  readonly diskMonitor: Pick<DiskSpaceMonitor, 'status'>;
+  /** Returns the format level that this node knows to be committed. */
+  readonly getFormatLevel: () => number;
   readonly columnCacheBytes: number;
   readonly ingestMonitor: Pick<IngestMonitor, 'isIdle'>;
   /** A purge waits for the workers' tasks, and would drop many of the new runs again. */
   readonly isPurging: () => boolean;
 }
 
-const runIndexKind: Omit<IndexKind, 'recomputeDelayMs'> = {
-  jobName: 'run-indexing',
-  sourcesPerRound: 1,
-  messages: {
-    buildFailed: 'failed to build a run index; will retry',
-    corrupt: 'log scrub found a corrupt run index; rebuilding it',
-    mismatch:
-      'run index does not match its packs, so queries may have missed spans; rebuilding it. Please report this bug',
-  },
-};
-
-/** A backlog of fewer packs, as after a purge, is not worth a log message. */
-const minLoggedPacks = 256;
+/** The packs of a run, in log order. Never empty. */
+type RunPacks = readonly PackInfo[];
 
 /** Valid while its inputs are unchanged, so that an idle node does not plan at every poll. */
 interface CachedPlan {
   readonly version: number;
   readonly isIdle: boolean;
   readonly isTrimmed: boolean;
-  readonly runs: readonly IndexSource[];
+  readonly runs: readonly RunPacks[];
 }
 
-export class RunIndexer extends Indexer<BuiltRunIndex> {
+const maxRetryDelayMs = 60_000;
+/** A backlog of fewer packs, as after a purge, is not worth a log message. */
+const minLoggedPacks = 256;
+/** An index is usually about as large as its packs. Its real size is checked again before it is written. */
+const expectedIndexShare = 2;
+
+export class RunIndexer {
+  readonly job: BackgroundJob;
   readonly #options: RunIndexerOptions;
+  readonly #runner: BackgroundRunner;
+  readonly #space: IndexSpace;
+  /** A run that cannot be indexed must not hold up the others. */
+  readonly #retryTimesMs = new WeakMap<PackInfo, number>();
+  /** The catalog has only the stored size of a pack, which serves as an estimate until the pack has been read. */
+  readonly #decodedBytes = new WeakMap<PackInfo, number>();
   #plan: CachedPlan | null = null;
   #hasLoggedBacklog = false;
 
   constructor(options: RunIndexerOptions) {
-    // Recomputing a run occupies a worker for long enough to delay the first queries after a restart.
-    super(options, { ...runIndexKind, recomputeDelayMs: options.limits.scrubRunIndexDelayMs });
+    const { platform, logger, limits, log } = options;
     this.#options = options;
+    this.job = new BackgroundJob({
+      name: 'run-indexing',
+      clock: platform.clock,
+      logger,
+      failureMessage: 'failed to build a run index; will retry',
+      backoff: new Backoff(limits.packPollMs, maxRetryDelayMs),
+      onStop: () => this.#runner.stop(),
+    });
+    this.#runner = new BackgroundRunner({
+      platform,
+      getLastLogIndex: () => log.last.index,
+      isCpuContended: () => platform.isCpuContended?.() === true,
+      isUrgent: () => false,
+    });
+    this.#space = new IndexSpace(options.diskMonitor, logger);
   }
 
   /** The number of packs that are waiting for the index of their run. */
@@ -59,36 +89,115 @@ export class RunIndexer extends Indexer<BuiltRunIndex> {
     return this.#plannedRuns.reduce((sum, { length }) => sum + length, 0);
   }
 
-  get #plannedRuns(): readonly IndexSource[] {
-    const { packs, limits, log, ingestMonitor, columnCacheBytes } = this.#options;
+  get #maxRunBytes(): number {
+    return computeMaxRunBytes(this.#options.columnCacheBytes);
+  }
+
+  readonly #getDecodedBytes = (info: PackInfo): number => this.#decodedBytes.get(info) ?? info.bytes;
+
+  get #plannedRuns(): readonly RunPacks[] {
+    const { packs, limits, log, ingestMonitor } = this.#options;
     const version = packs.catalog.version + packs.runs.version;
     const isIdle = ingestMonitor.isIdle();
     const isTrimmed = (log.base?.position.index ?? 0) > 0;
     if (this.#plan?.version !== version || this.#plan.isIdle !== isIdle || this.#plan.isTrimmed !== isTrimmed) {
-      const maxRunBytes = computeMaxRunBytes(columnCacheBytes);
-      const runs = planRuns(packs.catalog, packs.runs, { runPacks: limits.runPacks, maxRunBytes, isIdle, isTrimmed });
+      const sizes = {
+        runPacks: limits.runPacks,
+        maxRunBytes: this.#maxRunBytes,
+        getDecodedBytes: this.#getDecodedBytes,
+      };
+      const runs = planRuns(packs.catalog, packs.runs, { ...sizes, isIdle, isTrimmed });
       this.#plan = { version, isIdle, isTrimmed, runs };
     }
     return this.#plan.runs;
   }
 
-  protected plan(): IteratorObject<IndexSource> {
-    return Iterator.from(this.#options.isPurging() ? [] : this.#plannedRuns);
+  /** Called several times per second. */
+  poll(): void {
+    this.job.poll(() => this.#run());
   }
 
-  protected override async prepare(round: readonly IndexSource[]): Promise<void> {
-    this.#logBacklog();
-    // This frees most of the space that the new index takes.
-    await this.#options.packs.eraseIndexColumns(round.flat());
+  async #run(): Promise<void> {
+    await this.#evict();
+    for (let run = this.#findNextRun(); run !== undefined; run = this.#findNextRun()) {
+      await this.#recordFormatLevel();
+      this.#logBacklog();
+      const index = await this.#tryBuild(run);
+      if (index === null || this.job.isStopped) continue;
+      if (!this.#space.hasRoom(index.run.bytes)) return this.#postpone(run, maxRetryDelayMs);
+      await this.#options.packs.installRunIndex(index);
+      this.job.recordSuccess();
+      this.#logBacklog();
+    }
   }
 
-  protected async build(source: IndexSource, records: readonly Uint8Array[], runTask: RunTask): Promise<BuiltRunIndex> {
-    return encodeRunRecords(source, await runTask(buildRunIndexTask, records));
+  /** Gives up the oldest index while the disk is filling, because it must never keep a node from storing spans. */
+  async #evict(): Promise<void> {
+    const { packs, logger } = this.#options;
+    if (!this.#space.needsEviction) return;
+    const oldest = packs.runs.list(0, maxLogIndex).find(isCurrentFormat);
+    if (oldest === undefined) return;
+    await packs.discardRunIndex(oldest);
+    await packs.collectGarbage();
+    const { first, last, bytes } = oldest;
+    logger.warn(
+      { first, last, bytes },
+      'disk space is running low; dropped the oldest run index to make room for spans',
+    );
   }
 
-  protected async install(indexes: readonly BuiltRunIndex[]): Promise<void> {
-    for (const index of indexes) await this.#options.packs.installRunIndex(index);
-    this.#logBacklog();
+  /** Indexing would delay a learner's promotion. */
+  #findNextRun(): RunPacks | undefined {
+    const { platform, isLearner, isPurging, getFormatLevel } = this.#options;
+    if (this.job.isStopped || isLearner() || isPurging() || getFormatLevel() < minFormatLevelForIndexing)
+      return undefined;
+    const nowMs = platform.clock.monotonicMs();
+    const isDue = (info: PackInfo): boolean => (this.#retryTimesMs.get(info) ?? nowMs) <= nowMs;
+    const run = this.#plannedRuns.find((packs) => packs.every(isDue));
+    const packBytes = run?.reduce((sum, { bytes }) => sum + bytes, 0);
+    return packBytes !== undefined && this.#space.hasRoom(expectedIndexShare * packBytes) ? run : undefined;
+  }
+
+  /** Must precede the write of an index, so that an older binary does not open a store whose index it cannot read. */
+  async #recordFormatLevel(): Promise<void> {
+    const { hardState, recordCommitAndFormatLevel } = this.#options;
+    if ((hardState.state?.formatLevelWritten ?? 0) < minFormatLevelForIndexing)
+      await recordCommitAndFormatLevel(minFormatLevelForIndexing);
+  }
+
+  /** Resolves with null after a failure, or if the run must be planned again. The scrub repairs a corrupt pack. */
+  async #tryBuild(run: RunPacks): Promise<BuiltRunIndex | null> {
+    const { platform, packs, limits } = this.#options;
+    const { generation } = platform.compute;
+    try {
+      const records = await this.#readPacks(run);
+      return records && encodeRunRecords(run, await this.#runner.runTask(buildRunIndexTask, records, generation));
+    } catch (error) {
+      if (this.job.isStopped || !run.every((info) => packs.catalog.has(info))) return null;
+      this.job.reportFailure(toError(error), toEntryRange(run));
+      this.#postpone(run, error instanceof WorkerCrashError ? limits.packPollMs : maxRetryDelayMs);
+      return null;
+    }
+  }
+
+  /** Resolves with null, and discards the plan, if the packs turn out to be too large for one run. */
+  async #readPacks(run: RunPacks): Promise<Uint8Array[] | null> {
+    const { platform, packs } = this.#options;
+    const hasEstimates = run.some((info) => !this.#decodedBytes.has(info));
+    const records: Uint8Array[] = [];
+    let decodedBytes = 0;
+    for (const info of run) {
+      const record = await packs.packStore.readVerifiedRecord(info);
+      decodedBytes += this.#decodedBytes.getOrInsertComputed(info, () => measureDecodedBytes(record, platform.codec));
+      records.push(record);
+    }
+    if (!hasEstimates || decodedBytes < this.#maxRunBytes) return records;
+    this.#plan = null;
+    return null;
+  }
+
+  #postpone(run: RunPacks, delayMs: number): void {
+    for (const info of run) this.#retryTimesMs.set(info, this.#options.platform.clock.monotonicMs() + delayMs);
   }
 
   #logBacklog(): void {
@@ -99,22 +208,9 @@ export class RunIndexer extends Indexer<BuiltRunIndex> {
     if (packs > 0) logger.info({ packs }, 'building run indexes; queries are slower until they are complete');
     else logger.info({}, 'run indexes are complete');
   }
-
-  protected findStored(info: PackInfo): StoredIndex | null {
-    const { packs } = this.#options;
-    const [run] = packs.runs.list(info.first, info.first);
-    if (run?.first !== info.first) return null;
-    return {
-      source: packs.runs.listPacks(run),
-      read: async () => {
-        const chunks = await packs.runs.read(run, listAllChunks(run));
-        return chunks ?? (packs.runs.isCorrupt(run) ? 'corrupt' : 'gone');
-      },
-      isListed: () => packs.runs.has(run),
-      matches: (records, chunks, runTask) => runTask(verifyRunIndexTask, { records, chunks }),
-      discard: () => packs.discardRunIndex(run),
-    };
-  }
 }
 
-const listAllChunks = ({ chunkCount }: IndexedRun): number[] => Array.from({ length: chunkCount }, (_, chunk) => chunk);
+const toEntryRange = (run: RunPacks): EntryRange => ({
+  first: (run[0] as PackInfo).first,
+  last: (run.at(-1) as PackInfo).last,
+});

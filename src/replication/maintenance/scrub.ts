@@ -12,7 +12,7 @@
  * That pass starts at once, so that a node that restarts more often than every `passDelayMs` is still scrubbed.
  *
  * A pack's checksum covers all of its entries, so the scrub rebuilds only a sample of them. It also verifies each
- * pack's scan index, and each run index (rules P8 and P15).
+ * run index (rule P15).
  */
 import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
@@ -40,7 +40,7 @@ export interface ScrubberOptions {
   /** Checks that the trace index lists this block for every trace in it. If it does not, the index repairs itself. */
   readonly index: { verifyBlock(block: LogIndex, traces: Iterable<Fingerprint>): Promise<boolean> };
   /** Each checks an index that is derived from a pack, and rebuilds it if it resolves with false. */
-  readonly indexers: readonly { verify(info: PackInfo): Promise<boolean> }[];
+  readonly runIndexVerifier: { verify(info: PackInfo): Promise<boolean> };
   readonly logger: Logger;
   /** Returns the last entry that is committed and indexed. */
   readonly getAppliedIndex: () => LogIndex;
@@ -210,8 +210,7 @@ export class Scrubber {
   async #checkPackedEntry(index: LogIndex, checksIndex: boolean): Promise<number | null> {
     const { packs } = this.#options;
     const info = packs.catalog.find(index);
-    if (index === info?.first)
-      for (const indexer of this.#options.indexers) if (!(await indexer.verify(info))) this.#totals.findings += 1;
+    if (index === info?.first) if (!(await this.#options.runIndexVerifier.verify(info))) this.#totals.findings += 1;
     if (info === null || index === info.first || (checksIndex && index % summaryCheckInterval === 0)) return null;
     const pack = checksIndex ? await packs.openPack(index) : null;
     if (checksIndex && pack === null) return null;

@@ -29,18 +29,12 @@ import { type EntryRange, findFirstEndingAtOrAfter, listOverlappingRanges } from
  */
 const packStates = ['packed', 'skipped', 'dropped'] as const;
 
-export interface ScanIndexInfo {
-  readonly bytes: number;
-  /** The checksums of the index include this, so that the index of an earlier pack with the same key is never used. */
-  readonly packChecksum: number;
-  /** Absent in an index of format level 11, which has further parts with columns. */
-  readonly partCount?: number | undefined;
-}
-
 /** Describes the index of the run that starts with a pack. */
 export interface RunIndexInfo {
   /** The last entry of the run. */
   readonly last: LogIndex;
+  /** Absent in format 1. */
+  readonly format?: number | undefined;
   /** The index is valid only while its packs have this checksum. */
   readonly packsChecksum: number;
   /** The checksum of the whole index, which those of its chunks include. */
@@ -59,8 +53,6 @@ export interface PackInfo extends PackOutline {
   readonly timeMs: number;
   /** The index of the newest trim entry, or 0 if there is none. */
   readonly trimIndex: LogIndex;
-  /** Present once this node has stored the pack's scan index. Only `PackCatalog.setScanIndex` changes it. */
-  scanIndex?: ScanIndexInfo | undefined;
   /** Only `RunStore` changes it. */
   runIndex?: RunIndexInfo | undefined;
 }
@@ -76,10 +68,10 @@ const packInfo: Reader<PackInfo> = shape({
   end: storedPosition,
   timeMs: wholeNumber,
   trimIndex: logIndex,
-  scanIndex: optional(shape({ bytes: wholeNumber, packChecksum: wholeNumber, partCount: optional(wholeNumber) })),
   runIndex: optional(
     shape({
       last: logIndex,
+      format: optional(wholeNumber),
       packsChecksum: wholeNumber,
       checksum: wholeNumber,
       chunkCount: wholeNumber,
@@ -171,11 +163,6 @@ export interface PackTotals {
   readonly entryBytes: number;
 }
 
-export interface ScanIndexTotals {
-  readonly bytes: number;
-  readonly unindexedPackCount: number;
-}
-
 /** Entries that are neither packed nor skipped. The last gap ends at infinity. */
 interface Gap {
   readonly first: number;
@@ -189,16 +176,11 @@ export class PackCatalog {
   /** In log order. */
   readonly #ranges: PackInfo[] = [];
   readonly #totals = { packCount: 0, bytes: 0, entryBytes: 0 };
-  readonly #scanIndexTotals = { bytes: 0, unindexedPackCount: 0 };
   /** Cached because the packer polls for gaps. Null after `#ranges` has changed. */
   #gaps: readonly Gap[] | null = null;
 
   get totals(): PackTotals {
     return { ...this.#totals };
-  }
-
-  get scanIndexTotals(): ScanIndexTotals {
-    return { ...this.#scanIndexTotals };
   }
 
   /** The last entry that is packed or skipped, or 0. */
@@ -244,7 +226,7 @@ export class PackCatalog {
   }
 
   /**
-   * Estimates how much less space the entries [first, last] take than they would without packs. Scan indexes do not
+   * Estimates how much less space the entries [first, last] take than they would without packs. Run indexes do not
    * count, so that building them never makes spans expire.
    */
   estimateSavedBytes({ first, last }: EntryRange): number {
@@ -277,35 +259,15 @@ export class PackCatalog {
     this.version += 1;
   }
 
-  /** Yields the packs that have no scan index, newest first. The catalog must not change meanwhile. */
-  *listUnindexed(): Generator<PackInfo, void, void> {
-    let remaining = this.#scanIndexTotals.unindexedPackCount;
-    for (let position = this.#ranges.length - 1; remaining > 0; position -= 1) {
-      const info = this.#ranges[position] as PackInfo;
-      if (info.state !== 'packed' || info.scanIndex !== undefined) continue;
-      remaining -= 1;
-      yield info;
-    }
-  }
-
   /** Whether `range` is the catalog's object for a pack. A pack that replaces another can have the same entries. */
   has(range: EntryRange): range is PackInfo {
     return this.find(range.first) === range;
   }
 
-  /** Changes a listed pack in place, because caches are keyed by its identity. */
-  setScanIndex(info: PackInfo, scanIndex: ScanIndexInfo | undefined): void {
-    this.#addToTotals(info, -1);
-    info.scanIndex = scanIndex;
-    this.#addToTotals(info, 1);
-  }
-
-  #addToTotals({ state, bytes, entryBytes, scanIndex }: PackInfo, sign: 1 | -1): void {
+  #addToTotals({ state, bytes, entryBytes }: PackInfo, sign: 1 | -1): void {
     if (state !== 'packed') return;
     this.#totals.packCount += sign;
     this.#totals.bytes += sign * bytes;
     this.#totals.entryBytes += sign * entryBytes;
-    if (scanIndex === undefined) this.#scanIndexTotals.unindexedPackCount += sign;
-    else this.#scanIndexTotals.bytes += sign * scanIndex.bytes;
   }
 }

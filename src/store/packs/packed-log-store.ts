@@ -15,7 +15,7 @@ import { limits } from '../../common/limits.ts';
 import { DeferredWriteError, DiskError } from '../../platform/disk-error.ts';
 import type { KeyValueOperation, KeyValueRange, KeyValueStore } from '../../platform/key-value.ts';
 import type { Platform } from '../../platform/platform.ts';
-import { createMutex, type Limiter, unlimited } from '../../platform/semaphore.ts';
+import { createMutex } from '../../platform/semaphore.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
 import { encodeEntry } from '../log/entry.ts';
 import { entriesEndKey, entryKey, parseEntryKey } from '../log/log-keys.ts';
@@ -29,7 +29,6 @@ import { createCatalogPut, isSameRange, overlaps, type PackCatalog, type PackInf
 import { describePack, type EntryRange } from './pack-format.ts';
 import { deferrableWrite, mergeAdjacent, type OpenPackOptions, PackStore, packStoreName } from './pack-store.ts';
 import type { Pack } from './pack.ts';
-import { allIndexParts, type BuiltScanIndex, decodeIndexRecord, encodeIndexRecords } from './scan-index-records.ts';
 
 /** A pack that has been built, but has not replaced its entries yet. */
 export interface PackCandidate {
@@ -57,7 +56,6 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
   /** Serializes the writes to the pack store. It is acquired before the catalog lock. */
   readonly #withPackStoreLock = createMutex();
   #garbageWaiterCount = 0;
-  readonly #packsWithCorruptIndex = new WeakSet<PackInfo>();
   /** Lets a read detect that its entry was packed and unpacked again while the read was in progress. */
   #dropCount = 0;
   /** The ranges of the writes in progress. */
@@ -134,64 +132,6 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
   }
 
   /**
-   * Reads parts of the scan indexes of listed packs, ordered by pack and then by part. A part is null if its pack is gone
-   * or has no index. It is also null if it is unreadable, and the pack then counts as unindexed (rule P8).
-   */
-  async readIndexParts(
-    ranges: readonly EntryRange[],
-    parts: readonly number[],
-    limiter: Limiter = unlimited,
-  ): Promise<(Uint8Array | null)[]> {
-    const { catalog, packStore } = this;
-    const scanIndexes = ranges.map((range) => (catalog.has(range) ? range.scanIndex : undefined));
-    const indexed = ranges.filter((_, position) => scanIndexes[position] !== undefined);
-    const records =
-      indexed.length === 0
-        ? null
-        : await limiter(() => packStore.readIndexRecords(indexed, parts).catch(ignoreUnreadable));
-    let nextRecord = 0;
-    return ranges.flatMap((range, position) => {
-      const scanIndex = scanIndexes[position];
-      if (scanIndex === undefined) return parts.map(() => null);
-      const results = parts.map((part) => decodeIndexRecord(records?.[nextRecord++], scanIndex, part));
-      if (results.includes(null) && catalog.has(range) && range.scanIndex === scanIndex) {
-        catalog.setScanIndex(range, undefined);
-        this.#packsWithCorruptIndex.add(range);
-      }
-      return results;
-    });
-  }
-
-  /** Stores scan indexes, except those of packs that have been dropped since they were read (rule P9). */
-  installIndexes(built: readonly BuiltScanIndex[]): Promise<void> {
-    const listCurrent = (): BuiltScanIndex[] => built.filter(({ info }) => this.catalog.has(info));
-    // A pack that is dropped during the write is erased after it, because that needs this lock too.
-    return this.#withPackStoreLock(async () => {
-      const replaced = built
-        .map(({ info }) => info)
-        .filter((info) => this.#packsWithCorruptIndex.delete(info) || info.scanIndex !== undefined);
-      await this.packStore.writeIndexes(listCurrent(), replaced).catch(this.#rejectPackWrite);
-      await this.#withCatalogLock(async () => {
-        const current = listCurrent();
-        for (const { info, scanIndex } of current) this.catalog.setScanIndex(info, scanIndex);
-        await this.#writeLogOrDefer(current.map(({ info }) => createCatalogPut(info)));
-      });
-    });
-  }
-
-  /** Removes the columns from any scan indexes of format level 11. */
-  async eraseIndexColumns(packs: readonly PackInfo[]): Promise<void> {
-    const built: BuiltScanIndex[] = [];
-    for (const info of packs) {
-      const { scanIndex } = info;
-      if (scanIndex === undefined || scanIndex.partCount !== undefined) continue;
-      const parts = await this.readIndexParts([info], allIndexParts);
-      if (parts.every((part) => part !== null)) built.push(encodeIndexRecords(info, scanIndex.packChecksum, parts));
-    }
-    if (built.length > 0) await this.installIndexes(built);
-  }
-
-  /**
    * Stores a run index in place of those that it overlaps, unless one of its packs has been dropped since it was read
    * (rule P16). Rejects with `DeferredWriteError` if the disk is full.
    */
@@ -229,21 +169,12 @@ export class PackedLogStore implements KeyValueStore, PackedEntries {
     for (const info of stalePacks) packsWithStaleRecord.delete(info);
   }
 
-  /** Stops using a wrong run index, even after a restart. */
+  /** Stops using a run index, even after a restart. */
   discardRunIndex(run: IndexedRun): Promise<void> {
     return this.#withCatalogLock(async () => {
       if (!this.runs.has(run)) return;
       this.runs.discard(run);
       await this.#writeLogOrDefer(this.runs.listPacks(run).slice(0, 1).map(createCatalogPut));
-    });
-  }
-
-  /** Stops using a wrong scan index. */
-  discardIndex(info: PackInfo): Promise<void> {
-    return this.#withCatalogLock(async () => {
-      if (!this.catalog.has(info)) return;
-      this.catalog.setScanIndex(info, undefined);
-      await this.#writeLogOrDefer([createCatalogPut(info)]);
     });
   }
 

@@ -3,11 +3,13 @@
  *
  * - A *gap* is a range that no listed run covers. The *tail* is the gap after the newest run.
  * - A *stretch* is a sequence of packs with no entries between them that are waiting to be packed.
- * - A run is *full* if it has reached a size limit, and *short* otherwise. Both are stored in the same way.
+ * - A run is *full* if it has reached the limit on its packs or on their decoded size, and *short* otherwise. Both are
+ *   stored in the same way.
  * - Once the log has been trimmed, its oldest `runPacks` packs are *expiring*.
  *
  * A busy node builds only full runs, and those that fill a gap between two others. An idle node also builds short runs
- * for the remaining packs at both ends of the log. A planned run contains every listed run that it overlaps.
+ * for the remaining packs at both ends of the log. A planned run contains every listed run that it overlaps,
+ * except that it can replace a larger one whose index has an earlier format. Those come last, because they are usable.
  *
  * Two rules limit how often a pack is indexed to about log2(`runPacks`) times at each end of the log:
  *
@@ -17,32 +19,52 @@
  */
 import type { Tuning } from '../../common/limits.ts';
 import { MiB } from '../../common/units.ts';
+import { spanIdBytes } from '../../otlp/constants.ts';
+import type { Codec } from '../../platform/codec.ts';
+import { allocateUnpooled } from './arena.ts';
 import type { PackCatalog, PackInfo } from './pack-catalog.ts';
-import type { EntryRange } from './pack-format.ts';
+import { spanIdsStream } from './pack-constants.ts';
+import { type EntryRange, PackStreams, scopesStream } from './pack-format.ts';
 import { maxLogIndex } from './pack-store.ts';
+import { isCurrentFormat } from './run-records.ts';
 import type { RunStore } from './run-store.ts';
 
-/** A worker decodes all packs of a run at once, which takes up to about eight times their size. */
-const runMemoryFactor = 8;
-const runBytesRange = { min: 4 * MiB, max: 16 * MiB };
+/** A worker decodes all packs of a run at once, and takes about this many times their size to build the index. */
+const runMemoryFactor = 3;
+const runBytesRange = { min: 8 * MiB, max: 64 * MiB };
+/** The size of a span's elements in `PackRows`. */
+const decodedRowBytes = 40;
 /** The index stores the entry of a span in 16 bits. */
 const maxRunEntries = 2 ** 16;
 /** After a purge, the same entries can take a few more packs. They must not be left over as a tiny run. */
 const enclosedRunFactor = 1.5;
 
-/** Returns the size of the packs of a full run, such that indexing it takes no more memory than the column cache. */
+/** Returns the size of a pack's uncompressed streams and decoded rows. Throws `CorruptionError`. */
+export function measureDecodedBytes(record: Uint8Array, codec: Codec): number {
+  const streams = new PackStreams(record, codec, allocateUnpooled);
+  let bytes = (decodedRowBytes * streams.getLength(spanIdsStream)) / spanIdBytes;
+  for (let stream = 0; stream <= scopesStream; stream += 1) bytes += streams.getLength(stream);
+  return bytes;
+}
+
+/**
+ * Returns the decoded size of the packs of a full run, such that indexing it takes no more memory than the column cache.
+ * That also bounds each section that a scan decompresses.
+ */
 export const computeMaxRunBytes = (columnCacheBytes: number): number =>
   Math.min(runBytesRange.max, Math.max(runBytesRange.min, columnCacheBytes / runMemoryFactor));
 
 export interface RunPlanOptions extends Pick<Tuning, 'runPacks'> {
   readonly maxRunBytes: number;
+  /** Returns the result of `measureDecodedBytes`, or a lower bound if the pack has not been measured. */
+  readonly getDecodedBytes: (pack: PackInfo) => number;
   /** Whether to plan short runs at the ends of the log. */
   readonly isIdle: boolean;
   /** Whether any entry has expired. */
   readonly isTrimmed: boolean;
 }
 
-type ListedRuns = Pick<RunStore, 'list' | 'listGaps'>;
+type ListedRuns = Pick<RunStore, 'list' | 'listGaps' | 'listPacks'>;
 /** In log order. */
 type Packs = readonly PackInfo[];
 
@@ -68,18 +90,29 @@ class RunPlanner {
   }
 
   plan(): Packs[] {
-    return this.#runs
+    const missing = this.#runs
       .listGaps()
       .toReversed()
       .flatMap((gap) => [
         ...(gap.last === maxLogIndex ? this.#planTail(gap) : this.#planGap(gap)),
         ...(this.#options.isIdle ? this.#planExpiring(gap) : []),
       ]);
+    return [...missing, ...this.#planOutdated(new Set(missing.flat()))];
+  }
+
+  #planOutdated(plannedPacks: ReadonlySet<PackInfo>): Packs[] {
+    return this.#runs
+      .list(0, maxLogIndex)
+      .filter((run) => !isCurrentFormat(run))
+      .map((run) => this.#runs.listPacks(run))
+      .filter((packs) => !packs.some((pack) => plannedPacks.has(pack)))
+      .toReversed()
+      .flatMap((packs) => splitFromNewest(packs, this.#options, (count) => count));
   }
 
   /** Splits a gap from its newest pack, so that any short run is at the end that expires first. */
   #planGap(gap: EntryRange): Packs[] {
-    const { runPacks, maxRunBytes, isIdle } = this.#options;
+    const { runPacks, isIdle } = this.#options;
     const first = Math.max(gap.first, this.#firstLastingIndex);
     if (first > gap.last) return [];
     const isEnclosed = first === gap.first && this.#catalog.listGaps(first, gap.last).length === 0;
@@ -87,7 +120,7 @@ class RunPlanner {
     const getMaxCount = (count: number): number =>
       isEnclosed && count <= enclosedRunFactor * runPacks ? count : runPacks;
     return this.#listStretches(first, gap.last).flatMap((packs) => {
-      const runs = splitFromNewest(packs, maxRunBytes, getMaxCount);
+      const runs = splitFromNewest(packs, this.#options, getMaxCount);
       return allowsShortRun || this.#isFull(runs.at(-1) ?? []) ? runs : runs.slice(0, -1);
     });
   }
@@ -97,7 +130,7 @@ class RunPlanner {
     if (gap.first > last) return [];
     return this.#listStretches(gap.first, last).flatMap((packs) => {
       const olderCount = this.#expiringPacks.indexOf(packs[0] as PackInfo);
-      return splitFromNewest(packs, this.#options.maxRunBytes, (count) => Math.floor((olderCount + count) / 2));
+      return splitFromNewest(packs, this.#options, (count) => Math.floor((olderCount + count) / 2));
     });
   }
 
@@ -136,8 +169,8 @@ class RunPlanner {
   }
 
   #isFull(packs: Packs): boolean {
-    const { runPacks, maxRunBytes } = this.#options;
-    return packs.length >= runPacks || packs.reduce((sum, { bytes }) => sum + bytes, 0) >= maxRunBytes;
+    const { runPacks, maxRunBytes, getDecodedBytes } = this.#options;
+    return packs.length >= runPacks || packs.reduce((sum, pack) => sum + getDecodedBytes(pack), 0) >= maxRunBytes;
   }
 
   /** Returns the stretches of the packs that start in [first, last], newest first. None is empty. */
@@ -165,10 +198,10 @@ function mergeSmallerRuns(shortRuns: readonly Packs[], newPacks: Packs): Packs {
 }
 
 /** Returns runs in log order. Only the last one can be short. */
-function splitFromOldest(packs: Packs, { runPacks, maxRunBytes }: RunPlanOptions): Packs[] {
+function splitFromOldest(packs: Packs, options: RunPlanOptions): Packs[] {
   const runs: Packs[] = [];
   for (let start = 0; start < packs.length;) {
-    const count = countFitting(packs.slice(start, start + runPacks), maxRunBytes);
+    const count = countFitting(packs.slice(start, start + options.runPacks), options);
     runs.push(packs.slice(start, start + count));
     start += count;
   }
@@ -176,10 +209,14 @@ function splitFromOldest(packs: Packs, { runPacks, maxRunBytes }: RunPlanOptions
 }
 
 /** Returns the newest run first. `getMaxCount` receives the number of packs that remain, and 0 omits them. */
-function splitFromNewest(packs: Packs, maxRunBytes: number, getMaxCount: (remainingCount: number) => number): Packs[] {
+function splitFromNewest(
+  packs: Packs,
+  options: RunPlanOptions,
+  getMaxCount: (remainingCount: number) => number,
+): Packs[] {
   const runs: Packs[] = [];
   for (let end = packs.length; end > 0 && getMaxCount(end) > 0;) {
-    const count = countFitting(packs.slice(Math.max(0, end - getMaxCount(end)), end).toReversed(), maxRunBytes);
+    const count = countFitting(packs.slice(Math.max(0, end - getMaxCount(end)), end).toReversed(), options);
     runs.push(packs.slice(end - count, end));
     end -= count;
   }
@@ -187,14 +224,14 @@ function splitFromNewest(packs: Packs, maxRunBytes: number, getMaxCount: (remain
 }
 
 /** Returns how many leading packs fit into one run, and at least 1. They can be in log order or its reverse. */
-function countFitting(packs: readonly PackInfo[], maxRunBytes: number): number {
+function countFitting(packs: readonly PackInfo[], { maxRunBytes, getDecodedBytes }: RunPlanOptions): number {
   const origin = packs[0] as PackInfo;
-  let bytes = origin.bytes;
+  let bytes = getDecodedBytes(origin);
   let count = 1;
   for (const pack of packs.slice(1)) {
     const entryCount = Math.max(origin.last, pack.last) - Math.min(origin.first, pack.first) + 1;
     if (bytes >= maxRunBytes || entryCount > maxRunEntries) break;
-    bytes += pack.bytes;
+    bytes += getDecodedBytes(pack);
     count += 1;
   }
   return count;

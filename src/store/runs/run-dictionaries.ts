@@ -14,12 +14,11 @@ import { KiB } from '../../common/units.ts';
 import { nameTag } from '../../otlp/span-tags.ts';
 import { getScope } from '../blocks/scope-table.ts';
 import { ByteKeys } from '../byte-keys.ts';
-import { buildNameColumn, listScopeNames, NameSets, splitQualifiedName } from '../segments/name-column.ts';
+import { buildNameColumn, listScopeNames, NameSets } from '../segments/name-column.ts';
 import { runColumns, toAttributeColumn, toDictionaryColumn, toTagColumn } from '../segments/run-columns.ts';
-import { assertFullyRead } from '../segments/scan-index-format.ts';
 import { ClassEncoder } from '../segments/stored-classes.ts';
 import { ByteWriter, VarintReader } from '../varint.ts';
-import type { Section } from './run-format.ts';
+import { assertFullyRead, type Section } from './run-format.ts';
 import { type RunSlots, scatterIds } from './run-slots.ts';
 
 type Job<Result> = Generator<void, Result, void>;
@@ -111,7 +110,6 @@ export class DictionaryBuilder {
   /** Must receive every section of the run's fields. */
   addFieldSection({ column, part, raw }: Section): void {
     if (!isListedColumn(column) || this.#unlistedColumns.has(column)) return;
-    if (raw === null) return this.#unlist(column);
     const writer = this.#writers.getOrInsertComputed(column, () => new DictionaryWriter());
     const reader = new VarintReader(raw);
     for (const length of reader.readUint32Array(reader.readVarint())) {
@@ -161,13 +159,10 @@ export class DictionaryBuilder {
   *#numberNameSets(table: NameSets): Job<Uint32Array> {
     const slotSets = new Uint32Array(this.#slots.slotScopes.length).fill(table.addSet([]));
     for (const placed of this.#slots.packs) {
-      const { names, sets, codes, embeddedNames } = yield* buildNameColumn(placed.pack);
+      const { names, sets, codes } = yield* buildNameColumn(placed.pack);
       const nameNumbers = names.map((name) => table.addName(name));
       const setNumbers = Uint32Array.from(sets, (set) => table.addSet(set.map((name) => nameNumbers[name] as number)));
       scatterIds(placed, codes, setNumbers, slotSets);
-      // The sections of such a key lack some values. Those of links are never listed from a dictionary.
-      for (const { level, key } of embeddedNames.values().map(splitQualifiedName))
-        if (level !== 'link') this.#unlist(toAttributeColumn(Buffer.from(key)));
       yield;
     }
     return slotSets;

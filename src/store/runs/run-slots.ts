@@ -18,7 +18,7 @@ import type { Pack } from '../packs/pack.ts';
 import { buildClassColumn } from '../segments/class-column.ts';
 import { buildEntryColumn } from '../segments/columns.ts';
 
-export const labelTags: readonly number[] = [nameTag, kindTag, statusTag];
+const labelTags: readonly number[] = [nameTag, kindTag, statusTag];
 /** Each part costs a scan a fixed time, so services with less than this share of the spans are combined. */
 const minPartShare = 1 / 96;
 

@@ -77,8 +77,7 @@ export const listProjectedKeys = ({ attributeKeys = [], readsFallbackAddress }: 
 
 export function defineClassColumn(projection: SpanProjection): ColumnSpec<ClassColumn> {
   const normalized = mergeProjections([projection]);
-  const stored = listStoredKeys(listProjectedKeys(normalized));
-  const keys = [...stored.keys, ...stored.mapKeys];
+  const keys = listStoredKeys(listProjectedKeys(normalized));
   const isSelected = (column: PackColumn): boolean =>
     column.level === scopeLevel ||
     column.level === verbatimLevel ||

@@ -80,8 +80,6 @@ export class NameSets {
 export interface NameColumn extends Column, Pick<NameSets, 'names' | 'sets'> {
   /** Per slot: its position in `sets`. */
   readonly codes: Uint32Array;
-  /** The qualified names that occur outside the columns of their keys. */
-  readonly embeddedNames: ReadonlySet<string>;
 }
 
 /** The approximate heap size of a string or typed array without its contents. */
@@ -108,23 +106,19 @@ export function* buildNameColumn(pack: Pack): Generator<void, NameColumn, void> 
     codes.fill(table.addSet(nameNumbers), shapeFirstSlot[shape], shapeFirstSlot[shape + 1]);
     if (shape % workPerYield === workPerYield - 1) yield;
   }
-  const embeddedNames = pack.columns.some(embedsAttributes)
-    ? yield* addEmbeddedNames(pack, table, codes)
-    : new Set<string>();
+  if (pack.columns.some(embedsAttributes)) yield* addEmbeddedNames(pack, table, codes);
   const { names, sets } = table;
   const nameBytes = names.reduce((sum, { length }) => sum + objectBytes + length, 0);
   const setBytes = sets.reduce((sum, { byteLength }) => sum + objectBytes + byteLength, 0);
-  return { names, sets, codes, embeddedNames, memoryBytes: codes.byteLength + nameBytes + setBytes };
+  return { names, sets, codes, memoryBytes: codes.byteLength + nameBytes + setBytes };
 }
 
-/** Extends the set of each slot, and returns the names that it has added. */
-function* addEmbeddedNames(pack: Pack, table: NameSets, codes: Uint32Array): Generator<void, Set<string>, void> {
+/** Extends the set of each slot by the names that occur outside the columns of their keys. */
+function* addEmbeddedNames(pack: Pack, table: NameSets, codes: Uint32Array): Generator<void, void, void> {
   const classes = yield* buildClassColumn(pack, embedsAttributes, false);
-  const embeddedNames = new Set<string>();
   const classSets: number[] = [];
   for (let code = 0; code < classes.classCount; code += 1) {
     const names = listSpanNames(classes.spans.subarray(classes.offsets[code], classes.offsets[code + 1]));
-    for (const name of names) embeddedNames.add(name);
     classSets.push(table.addSet(names.map((name) => table.addName(name))));
     if (code % workPerYield === workPerYield - 1) yield;
   }
@@ -138,7 +132,6 @@ function* addEmbeddedNames(pack: Pack, table: NameSets, codes: Uint32Array): Gen
       ...(table.sets[embedded] as Uint32Array),
     ]);
   }
-  return embeddedNames;
 }
 
 export const nameColumn: ColumnSpec<NameColumn> = { key: 'names', build: buildNameColumn };

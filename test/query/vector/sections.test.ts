@@ -1,12 +1,14 @@
 /** The decoders invert the encoders of a run index. A damaged section traps or gives results in range. */
 import { expect, test } from 'vitest';
+import { runSync } from '../../../src/platform/executor.ts';
 import { isTrap } from '../../../src/platform/web-assembly.ts';
 import type { Kernel } from '../../../src/query/vector/kernel.ts';
 import { type Classes, none } from '../../../src/query/vector/operators.ts';
 import { PlainForm } from '../../../src/query/vector/part-classes.ts';
-import { encodeTraceReferences } from '../../../src/store/segments/run-columns.ts';
+import { encodeTraceReferences } from '../../../src/store/runs/run-ids.ts';
+import type { PlacedPack, RunSlots } from '../../../src/store/runs/run-slots.ts';
+import { deriveClassSections } from '../../../src/store/runs/section-encoder.ts';
 import { encodeDeltas, encodeDurations } from '../../../src/store/segments/slot-encodings.ts';
-import { ClassEncoder } from '../../../src/store/segments/stored-classes.ts';
 import { SeededRandom, testSeed } from '../../support/seeded-random.ts';
 import { acquireKernel, createList, createRepeats, readDoubles, readVector, vectorLengths } from './kernel-fixtures.ts';
 
@@ -46,14 +48,29 @@ function readSlots(kernel: Kernel, classes: Classes, slotCount: number, end = In
   );
 }
 
+/** The first slot has a value, because a section without any is not stored. */
 function createField(length: number): { section: Uint8Array; values: string[] } {
-  const values = createList(random.pick([1, 3, 200]), () => {
-    const text = random.bytes(random.pick([0, 1, 5, 5, 5, 130]));
+  const values = createList(random.pick([1, 3, 200]), (id) => {
+    const text = random.bytes(random.pick([id === 0 ? 2 : 0, 1, 5, 5, 5, 130]));
     return text.length === 0 ? text : Buffer.from([0x2a, text.length, ...text]);
   });
-  const ids = createRepeats(random, length, () => random.below(values.length));
-  const [section] = new ClassEncoder().encode(Uint32Array.from(ids), values.length, (id) => values[id] as Buffer);
-  return { section, values: ids.map((id) => values[id]?.toString('hex') as string) };
+  const ids = createRepeats(random, length, () => random.below(values.length)).with(0, 0);
+  const offsets = [0];
+  for (const value of values) offsets.push((offsets.at(-1) as number) + value.length);
+  const placed = { runSlots: Int32Array.from(ids.keys()) } as PlacedPack;
+  const slots: RunSlots = {
+    packs: [placed],
+    parts: [{ start: 0, end: length }],
+    scopes: [],
+    slotScopes: new Uint32Array(length),
+    isCovered: new Uint8Array(0),
+  };
+  const classes = { codes: Uint32Array.from(ids), spans: Buffer.concat(values), offsets: Uint32Array.from(offsets) };
+  const sections: Uint8Array[] = [];
+  runSync(
+    deriveClassSections(slots, { column: '', classes: new Map([[placed, classes]]) }, ({ raw }) => sections.push(raw)),
+  );
+  return { section: sections[0] as Uint8Array, values: ids.map((id) => values[id]?.toString('hex') as string) };
 }
 
 const createMagnitude = (maxBits: number): number => Math.floor(2 ** (maxBits * random.fraction())) - 1;

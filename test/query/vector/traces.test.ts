@@ -67,21 +67,17 @@ test.each([1, 2, 7])('partitionTraces and collectTraceIds give the IDs in one of
   expect(Buffer.from(collected).toString('hex')).toBe(Buffer.concat(expected).toString('hex'));
 });
 
-test.each(['ticks', 'starts', 'ends'])('collectTraceTimes bounds the %s of each trace', (kind) => {
+test.each(['starts', 'ends'])('collectTraceTimes bounds the %s of each trace', (kind) => {
   const { kernel, op, traces, ids } = createTraces();
   const slots = createList(1_000, () => ({
     trace: random.between(rejected, count - 1),
-    start: random.bytes(8).readBigUInt64LE() >> (kind === 'ticks' ? 30n : 0n),
+    start: random.bytes(8).readBigUInt64LE(),
     durationNs: kind === 'ends' ? random.below(2 ** 50) : 0,
   }));
   const expected = traces.flatMap((id, trace) => {
     const boundsNs = slots
       .filter((slot) => slot.trace === trace)
-      .flatMap(({ start, durationNs }) =>
-        kind === 'ticks'
-          ? [Math.floor, Math.ceil].map((round) => round(Number(start) / 2) * 1e9)
-          : [Number(start), Number(start) + durationNs],
-      );
+      .flatMap(({ start, durationNs }) => [Number(start), Number(start) + durationNs]);
     return id === null ? [] : [Math.min(...boundsNs), Math.max(0, ...boundsNs)];
   });
   const times = op.collectTraceTimes(
@@ -90,7 +86,6 @@ test.each(['ticks', 'starts', 'ends'])('collectTraceTimes bounds the %s of each 
     kernel.putVector(slots.map(({ trace }) => trace)),
     slots.length,
     kernel.put(BigUint64Array.from(slots, ({ start }) => start)),
-    kind === 'ticks',
     kind === 'ends' ? kernel.putDoubles(slots.map(({ durationNs }) => durationNs)) : none,
   );
   expect(readDoubles(kernel, times, expected.length)).toEqual(expected);

@@ -134,7 +134,6 @@ test.each(seeds)('seed %i: every read agrees with a naive evaluation of the dist
   const settings = [openNode, inMemoryNode, packingNode].map((node) => ({
     ...node,
     crashesWorkers: true,
-    // A search uses the index of a run only if it has three packs.
     tuning: { ...node.tuning, ...tuning, runPacks: mode === 'cp' ? 3 : 2 },
   }));
   const cluster = await EngineCluster.launch(settings, mode);
@@ -150,7 +149,6 @@ test.each(seeds)('seed %i: every read agrees with a naive evaluation of the dist
   expect(getShare(cluster.listStates(open), 'open')).toBe(1);
   expect(getShare(cluster.listStates(inMemory), 'in memory')).toBeGreaterThan(0.5);
   await cluster.runUntilDone(() => getShare(cluster.listStates(packed), 'packed') > 0.5);
-  await cluster.runUntilDone(() => packed.runningStore.cluster.scanIndexTotals.unindexedPackCount === 0);
   await cluster.runUntilDone(() => packed.runningStore.cluster.runIndexTotals.pendingPackCount === 0);
   expect(packed.runningStore.cluster.runIndexTotals.bytes).toBeGreaterThan(0);
   await cluster.settle();

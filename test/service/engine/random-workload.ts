@@ -26,7 +26,15 @@ const attributeValues: Readonly<Record<string, readonly PlainValue[]>> = {
   'server.address': ['db.svc', 'cache', '10.0.0.1'],
   'exception.type': ['Timeout', 'Declined'],
 };
-export const attributeKeys = [...Object.keys(attributeValues), 'request.id', 'zone'];
+/** Values as varied as in a fleet's traffic. Packs store the first two kinds as binary. */
+const variedValues: Readonly<Record<string, (random: SeededRandom) => PlainValue>> = {
+  'request.id': (random) => random.bytes(6).toString('hex'),
+  'session.id': (random) => random.bytes(16).toString('hex').replace(/(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-'),
+  'url.path': (random) => `/v1/${random.pick(['carts', 'coupons', 'café'])}/${random.below(1e6)}/items`,
+  'db.query.text': (random) => `SELECT id FROM t${random.below(9)} WHERE "id" = $1${random.pick(['', ' FOR UPDATE'])}`,
+  'body.size': (random) => random.below(200_000),
+};
+export const attributeKeys = [...Object.keys(attributeValues), ...Object.keys(variedValues), 'zone'];
 
 interface SentExport {
   readonly spans: readonly NaiveSpan[];
@@ -133,7 +141,9 @@ export class RandomWorkload {
       endTimeUnixNano: String(startNs + BigInt(durationNs)),
       attributes: [
         ...this.#createAttributes(2),
-        ...sometimes(4, () => toKeyValues({ 'request.id': createId(6) })).flat(),
+        ...Object.entries(variedValues).flatMap(([key, create]) =>
+          sometimes(4, () => toKeyValues({ [key]: create(random) })).flat(),
+        ),
         ...(padding === undefined ? [] : toKeyValues({ padding })),
       ],
       events: sometimes(5, () => ({ name: 'retry', attributes: this.#createAttributes(3) })),

@@ -140,7 +140,6 @@ test('a query opens only the packs of the log records that have its attribute', 
   expect(recordPacks.length).toBeGreaterThan(20);
   expect(await sumCents()).toBe(allCents);
   const opened = new Set(readRecord.mock.calls.map(([{ first }]) => first));
-  // A scan turns to the index of a run only at its third pack.
   expect(recordPacks.filter(({ first }) => opened.has(first)).length).toBeLessThan(recordPacks.length / 3);
   expect(await sumCents({ query: 'tip=1' })).toBe(toCents([20]));
 });

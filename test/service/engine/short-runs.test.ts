@@ -4,6 +4,7 @@ import { limits } from '../../../src/common/limits.ts';
 import { parseMeasure } from '../../../src/common/measures.ts';
 import { DeferredWriteError, DiskError } from '../../../src/platform/disk-error.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
+import { RunIndexVerifier } from '../../../src/replication/maintenance/run-index-verifier.ts';
 import { RunIndexer } from '../../../src/replication/maintenance/run-indexer.ts';
 import { measureSpans } from '../../../src/service/measure-spans.ts';
 import type { PackInfo } from '../../../src/store/packs/pack-catalog.ts';
@@ -272,10 +273,8 @@ test('the scrub does not report a run as corrupt that is replaced while it is be
   vi.spyOn(packs.runs, 'read').mockImplementationOnce((run, chunks) =>
     replacement.promise.then(() => read(run, chunks)),
   );
-  const verdict = cluster
-    .getRaftNode(node)
-    .requireGroup()
-    .runIndexer.verify(packs.catalog.find(1) as PackInfo);
+  const verifier = new RunIndexVerifier({ ...cluster.getRaftNode(node).context, isStopped: () => false });
+  const verdict = verifier.verify(packs.catalog.find(1) as PackInfo);
   await cluster.runUntilDone(() => shop.unindexedCount === 0);
   replacement.resolve();
   expect(await cluster.scheduler.complete(verdict)).toBe(true);

@@ -83,8 +83,12 @@ test.each<[string, string, NodeSettings]>([
   ['write-pack', 'segment builder', inMemoryNode],
   ['write-pack', 'packer', { ...packingNode, columnCacheBytes: 0 }],
   ['verify-pack', 'packer', packingNode],
-  ['build-scan-index', 'indexer', packingNode],
-  ['verify-scan-index', 'scrub', { ...packingNode, tuning: { ...packingNode.tuning, scrubRestMs: 1_000 } }],
+  ['build-run-index', 'indexer', { ...packingNode, tuning: { ...packingNode.tuning, runPacks: 1 } }],
+  [
+    'verify-run-index',
+    'scrub',
+    { ...packingNode, tuning: { ...packingNode.tuning, runPacks: 1, scrubRestMs: 1_000, scrubRunIndexDelayMs: 0 } },
+  ],
 ])('the task %s of the %s reaches no worker if a purge overtakes it', async (name, submitter, settings) => {
   const cluster = await EngineCluster.launch([settings]);
   const [node] = cluster.nodes;

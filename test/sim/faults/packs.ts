@@ -19,7 +19,7 @@ export const createPackFaults = (deletions: DeletionClients): readonly Fault[] =
   { name: 'write error while packing', weight: 3, inject: failWritesWhilePacking },
   { name: 'damaged pack catalog', weight: 3, inject: damageCatalog },
   { name: 'disk with packs replaced', weight: 4, inject: replaceDisk },
-  { name: 'damaged scan index', weight: 2, inject: damageScanIndex },
+  { name: 'damaged run index', weight: 2, inject: damageRunIndex },
   { name: 'pack store lost', weight: 1, inject: losePackStore },
   { name: 'pack altered before verification', weight: 1, inject: alterNewPack },
   { name: 'slow packing', weight: deletions.isEnabled ? 8 : 3, inject: (ctx) => delayNewPacks(ctx, deletions) },
@@ -67,12 +67,12 @@ function damageCatalog(ctx: FaultContext): void {
   if (node.view.packs.packs.length > 0) damageIfAllowed(ctx, description, node, damage);
 }
 
-/** The index is derived from its pack, so any number of nodes must tolerate this (rule P8). */
-function damageScanIndex(ctx: FaultContext): void {
+/** The index is derived from its packs, so any number of nodes must tolerate this (rule P15). */
+function damageRunIndex(ctx: FaultContext): void {
   const node = ctx.random.pick(ctx.getVoters());
   const packStore = node.disk.keyValues.get(packStoreName);
   if (packStore === undefined) return;
-  ctx.record('bits of scan indexes flipped', node);
+  ctx.record('bits of run indexes flipped', node);
   for (const key of packStore.contents.all().filter(isIndexPart)) {
     const bytes = Uint8Array.from(packStore.contents.get(key) ?? []);
     if (bytes.length === 0 || ctx.random.below(32) > 0) continue;

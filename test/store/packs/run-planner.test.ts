@@ -6,6 +6,7 @@ import { createDroppedInfo, overlaps, PackCatalog, type PackInfo } from '../../.
 import { type EntryRange, listOverlappingRanges } from '../../../src/store/packs/pack-format.ts';
 import { maxLogIndex } from '../../../src/store/packs/pack-store.ts';
 import { computeMaxRunBytes, planRuns, type RunPlanOptions } from '../../../src/store/packs/run-planner.ts';
+import { runIndexFormat } from '../../../src/store/packs/run-records.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
 const toRange = (first: number, last: number): EntryRange => ({ first: asIndex(first), last: asIndex(last) });
@@ -15,16 +16,20 @@ const createPack = (range: EntryRange, bytes = 1): PackInfo => ({
   bytes,
 });
 
+const getDecodedBytes = ({ bytes }: PackInfo): number => bytes;
+
 /** `runs` must be in log order. */
-const toListedRuns = (runs: readonly EntryRange[]) => ({
+const toListedRuns = (catalog: PackCatalog, runs: readonly (EntryRange & { readonly format?: number })[]) => ({
   list: (first: number, last: number) =>
     listOverlappingRanges(runs, first, last).map((run) => ({
+      format: runIndexFormat,
       ...run,
       packsChecksum: 0,
       checksum: 0,
       chunkCount: 0,
       bytes: 0,
     })),
+  listPacks: ({ first, last }: EntryRange) => catalog.list(first, last),
   listGaps: () =>
     [...runs, null]
       .map((run, position) => toRange((runs[position - 1]?.last ?? -1) + 1, run === null ? maxLogIndex : run.first - 1))
@@ -33,20 +38,25 @@ const toListedRuns = (runs: readonly EntryRange[]) => ({
 
 /**
  * One character per range: a pack (`p`), a large one (`P`), skipped (`s`) or unpacked (`-`). A repeated `#`, `a`, `b`
- * or `c` is a listed run. The result numbers the planned runs in the order in which they are built.
+ * or `c` is a listed run, and a repeated `o` one in an earlier format, with large packs if it is `O`.
+ * The result numbers the planned runs in the order in which they are built.
  */
 function plan(log: string, options: Partial<RunPlanOptions> = {}, entriesPerRange = 1): string {
   const catalog = new PackCatalog();
   const getRange = (start: number, length = 1) =>
     toRange(1 + start * entriesPerRange, (start + length) * entriesPerRange);
   for (const [position, kind] of [...log].entries()) {
-    const pack = createPack(getRange(position), kind === 'P' ? 8 * MiB : 1);
+    const pack = createPack(getRange(position), 'PO'.includes(kind) ? 8 * MiB : 1);
     if (kind !== '-') catalog.add(kind === 's' ? { ...pack, state: 'skipped' } : pack);
   }
-  const listed = Array.from(log.matchAll(/([#abc])\1*/g), ({ index, 0: { length } }) => getRange(index, length));
-  const runs = planRuns(catalog, toListedRuns(listed), {
+  const listed = Array.from(log.matchAll(/([#abcoO])\1*/g), ({ index, 0: { length }, 1: kind = '' }) => ({
+    ...getRange(index, length),
+    format: 'oO'.includes(kind) ? 1 : runIndexFormat,
+  }));
+  const runs = planRuns(catalog, toListedRuns(catalog, listed), {
     runPacks: 4,
     maxRunBytes: 16 * MiB,
+    getDecodedBytes,
     isIdle: false,
     isTrimmed: false,
     ...options,
@@ -109,6 +119,15 @@ test.each([
   expect([plan(log, options), plan(log, { ...options, isIdle: true })]).toEqual([busy, idle]);
 });
 
+test.each([
+  ['oooo####oooo', '1111####0000'],
+  ['oooopppp', '11110000'],
+  ['####ooop', '####0000'],
+  ['OOOO####', '1100####'],
+])('the indexes in an earlier format of %s are rebuilt after the missing ones, as %s', (log, expected) => {
+  expect(plan(log)).toBe(expected);
+});
+
 test('a run never has more entries than its index can number', () => {
   expect([plan('pppp', {}, 2 ** 14), plan('pppp', {}, 2 ** 14 + 1)]).toEqual(['0000', '000p']);
   expect([plan('pppp#', {}, 2 ** 14), plan('pppp#', {}, 2 ** 14 + 1)]).toEqual(['0000#', 'p000#']);
@@ -147,8 +166,8 @@ class IndexedLog {
 
   index(isIdle: boolean): void {
     for (let buildCount = 0; buildCount < 100; buildCount += 1) {
-      const options = { runPacks: 32, maxRunBytes: 16 * MiB, isIdle, isTrimmed: this.#isTrimmed };
-      const [packs] = planRuns(this.catalog, toListedRuns(this.runs), options);
+      const options = { runPacks: 32, maxRunBytes: 16 * MiB, getDecodedBytes, isIdle, isTrimmed: this.#isTrimmed };
+      const [packs] = planRuns(this.catalog, toListedRuns(this.catalog, this.runs), options);
       if (packs === undefined) return;
       const built = toRange((packs[0] as PackInfo).first, (packs.at(-1) as PackInfo).last);
       const replaced = this.runs.filter((run) => overlaps(run, built));
@@ -202,9 +221,9 @@ describe('write amplification', () => {
 
 test.each([
   [0, '0321'],
-  [64, '0321'],
-  [65, '0011'],
-  [2_048, '0011'],
-])('with a column cache of %i MiB, four packs of 8 MiB form the runs %s', (cacheMiB, expected) => {
+  [24, '0321'],
+  [25, '0011'],
+  [2_048, '0000'],
+])('with a column cache of %i MiB, four packs that decode to 8 MiB form the runs %s', (cacheMiB, expected) => {
   expect(plan('PPPP', { maxRunBytes: computeMaxRunBytes(cacheMiB * MiB) })).toBe(expected);
 });

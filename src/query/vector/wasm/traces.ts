@@ -91,8 +91,8 @@ export function collectTraceIds(ids: usize, count: i32): usize {
 }
 
 /**
- * Returns two f64 for each trace that is not rejected: bounds on the first and the last start of its slots, in ns.
- * `starts` are u64 ticks or ns. Unless `durations` is 0, the second is the last end instead.
+ * Returns two f64 for each trace that is not rejected: the first and the last start of its slots, in ns.
+ * `starts` are u64. Unless `durations` is 0, the second is the last end instead.
  */
 export function collectTraceTimes(
   ids: usize,
@@ -100,7 +100,6 @@ export function collectTraceTimes(
   slotTraces: usize,
   slotCount: i32,
   starts: usize,
-  areTicks: bool,
   durations: usize,
 ): usize {
   const times = allocateScratch(<usize>count << 4);
@@ -108,9 +107,8 @@ export function collectTraceTimes(
   for (let slot = 0; slot < slotCount; slot++) {
     const trace = at(slotTraces, slot);
     if (trace == rejected) continue;
-    const start = load<u64>(starts + (<usize>slot << 3));
-    const firstNs = areTicks ? <f64>(start >> 1) * 1e9 : <f64>start;
-    const lastNs = areTicks ? <f64>((start + 1) >> 1) * 1e9 : firstNs + (durations == 0 ? 0 : doubleAt(durations, slot));
+    const firstNs = <f64>load<u64>(starts + (<usize>slot << 3));
+    const lastNs = firstNs + (durations == 0 ? 0 : doubleAt(durations, slot));
     if (firstNs < doubleAt(times, 2 * trace)) putDouble(times, 2 * trace, firstNs);
     if (lastNs > doubleAt(times, 2 * trace + 1)) putDouble(times, 2 * trace + 1, lastNs);
   }
@@ -120,6 +118,38 @@ export function collectTraceTimes(
     target += 16;
   }
   return times;
+}
+
+/** Returns one u64 per trace: the latest of the `starts` of its slots, or 0 if they are all rejected. */
+export function findNewestStarts(slotTraces: usize, slotCount: i32, starts: usize, count: i32): usize {
+  const newest = createVector(0, 2 * count);
+  for (let slot = 0; slot < slotCount; slot++) {
+    const trace = at(slotTraces, slot);
+    if (trace == rejected) continue;
+    const address = newest + (<usize>trace << 3);
+    store<u64>(address, max(load<u64>(address), load<u64>(starts + (<usize>slot << 3))));
+  }
+  return newest;
+}
+
+/** Returns the address of each slot's span ID, given its position among `ids`. If `positions` is 0, that is the slot. */
+export function locateSpanIds(ids: usize, positions: usize, slotCount: i32): usize {
+  const addresses = allocateScratch(<usize>slotCount << 2);
+  for (let slot = 0; slot < slotCount; slot++) {
+    const position = positions == 0 ? slot : at(positions, slot);
+    put(addresses, slot, position == rejected ? rejected : <i32>ids + (position << 3));
+  }
+  return addresses;
+}
+
+/** Returns a verdict for each address: whether it has this span ID, read as a little-endian number. */
+export function testSpanIds(addresses: usize, slotCount: i32, id: u64): usize {
+  const verdicts = allocateScratch(<usize>slotCount << 2);
+  for (let slot = 0; slot < slotCount; slot++) {
+    const address = at(addresses, slot);
+    put(verdicts, slot, address != rejected && load<u64>(address) == id ? yes : no);
+  }
+  return verdicts;
 }
 
 // A copy of `TraceValues` (see trace-values.ts) has an offset per row of a set, at which a length (i32) and a value follow.

@@ -1,8 +1,8 @@
 /**
- * The sections of a scan index that rule out a whole pack. Both cover the attributes of spans, events, links, resources
- * and scopes, including the values in arrays and maps, and have no false negatives.
+ * Derives the sections of a run index that rule out the whole run. Both cover the attributes of spans, events, links,
+ * resources and scopes, including the values in arrays and maps, and have no false negatives.
  *
- * - The *value filter* is a Bloom filter over all strings and numbers. It omits their keys, so it also serves `*=value`.
+ * - The *value filter* has all strings and numbers. It omits their keys, so it also serves `*=value`.
  * - The *number ranges* have the minimum and maximum of each key's numbers and numeric strings.
  */
 import { KiB } from '../../common/units.ts';
@@ -21,56 +21,33 @@ import {
   valueTag,
 } from '../../otlp/span-fields.ts';
 import { makeTag, WireReader, wireTypes } from '../../otlp/wire.ts';
-import { crc32 } from '../../platform/digest.ts';
-import { mix32 } from '../blocks/fingerprint.ts';
+import { growArray } from '../blocks/grow-array.ts';
+import type { BlockScope } from '../blocks/scope-table.ts';
 import { FieldBuffer } from '../packs/field-buffer.ts';
 import { mayHoldAttribute, type PackColumn } from '../packs/pack-column.ts';
-import { verbatimLevel } from '../packs/pack-constants.ts';
 import type { Pack } from '../packs/pack.ts';
 import { toDataView } from '../record.ts';
-import { filterSections, type SectionId } from './scan-index-format.ts';
+import { runColumns } from '../segments/run-columns.ts';
+import type { SectionSink } from './run-format.ts';
+import type { RunSlots } from './run-slots.ts';
+import { encodeValueFilter, hashNumber, hashString } from './run-value-filter.ts';
 
-/** These give 0.3% false positives. */
-const bitsPerValue = 12;
-const probeCount = 8;
-const minShardBytes = 8;
 /** A range is the hash of a key (u32), a minimum and a maximum (f64). Keys with equal hashes share a range. */
 const rangeBytes = 20;
 const mapTag = makeTag(6, wireTypes.bytes);
 const valuesPerYield = 256;
-/** Beyond this length, a call to native code is faster than a loop. */
-const maxLoopBytes = 96;
 const scratch = new DataView(new ArrayBuffer(8));
 
-/** FNV-1a for short strings, and CRC-32 for long ones. */
-export function hashString(bytes: Uint8Array, start = 0, end = bytes.length): number {
-  if (end - start > maxLoopBytes) return mix32(crc32(bytes.subarray(start, end))) | 0;
-  let hash = 0x811c_9dc5 | 0;
-  for (let offset = start; offset < end; offset += 1) hash = Math.imul(hash ^ (bytes[offset] as number), 0x0100_0193);
-  return mix32(hash) | 0;
-}
-
-/** An integer is hashed as the nearest double. */
-export function hashNumber(value: number): number {
-  // Adding zero turns negative zero into zero.
-  scratch.setFloat64(0, value + 0);
-  return mix32(mix32(scratch.getInt32(0)) ^ scratch.getInt32(4)) | 0;
-}
-
-export const getFilterSection = (hash: number): SectionId => filterSections[hash >>> 30] as SectionId;
-
-function getProbeBit(hash: number, probe: number, { length }: Uint8Array): number {
-  const mixed = Math.imul(hash + Math.imul(probe, 0x9e37_79b1), 0x85eb_ca6b);
-  // Scale 30 bits to the size of the shard, which avoids a division.
-  return ((Math.imul(mixed ^ (mixed >>> 15), 0xc2b2_ae35) >>> 2) * length * 2 ** -27) | 0;
-}
-
-export function mayContainHash(shard: Uint8Array, hash: number): boolean {
-  for (let probe = 0; probe < probeCount; probe += 1) {
-    const bit = getProbeBit(hash, probe, shard);
-    if (((shard[bit >>> 3] as number) & (1 << (bit & 7))) === 0) return false;
+/** The index does not cover the entries of verbatim spans, so their values are not needed. */
+export function* deriveValueSections({ packs, scopes }: RunSlots, add: SectionSink): Generator<void, void, void> {
+  const values = new RunValues();
+  for (const scope of scopes) {
+    values.addScope(scope);
+    yield;
   }
-  return true;
+  for (const { pack } of packs) yield* values.addPack(pack);
+  add({ column: runColumns.numberRanges, part: 0, raw: values.encodeRanges() });
+  add({ column: runColumns.valueFilter, part: 0, raw: values.encodeFilter() });
 }
 
 /** Inclusive bounds. Integers are rounded to doubles, which preserves their order but can make them equal. */
@@ -94,27 +71,27 @@ const isNumberCharacter = Uint8Array.from({ length: 256 }, (_, byte) =>
   Number(/[\d.eE+-]/.test(String.fromCharCode(byte))),
 );
 
-/** Collects the attribute values of a pack. If protobuf lets a later field override an earlier one, both are kept. */
-export class PackValues {
-  /** Indexed by shard. */
-  readonly #hashes = filterSections.map((): number[] => []);
+/** Collects attribute values. If protobuf lets a later field override an earlier one, both are kept. */
+class RunValues {
+  #hashes = new Int32Array(4 * KiB);
+  #hashCount = 0;
   readonly #rangesByKeyHash = new Map<number, NumberRange>();
   /** The range of the current attribute. */
   #min = Infinity;
   #max = -Infinity;
 
-  static *collect(pack: Pack): Generator<void, PackValues, void> {
-    const values = new PackValues();
-    for (const { resourceBytes, scopeBytes } of pack.scopes) {
-      values.#addAttributes(resourceBytes, getResourceAttributes(resourceBytes));
-      values.#addAttributes(scopeBytes, getScopeAttributes(scopeBytes));
-      yield;
-    }
-    const [buffer, fields] = [new FieldBuffer(KiB), new SpanFields()];
+  addScope({ resourceBytes, scopeBytes }: BlockScope): void {
+    this.#addAttributes(resourceBytes, getResourceAttributes(resourceBytes));
+    this.#addAttributes(scopeBytes, getScopeAttributes(scopeBytes));
+  }
+
+  *addPack(pack: Pack): Generator<void, void, void> {
+    const buffer = new FieldBuffer(KiB);
+    const fields = new SpanFields();
     for (const column of pack.columns) {
-      if (column.level !== verbatimLevel && !mayHoldAttribute(column, null)) continue;
+      if (!mayHoldAttribute(column, null)) continue;
       if (column.key !== null && column.type === textTag) {
-        values.#addStrings(column, column.key, buffer);
+        this.#addStrings(column, column.key, buffer);
         yield;
         continue;
       }
@@ -122,11 +99,10 @@ export class PackValues {
         buffer.length = 0;
         column.writePartialSpan(valueNumber, buffer);
         fields.read(buffer.bytes, 0, buffer.length);
-        values.#addAttributes(buffer.bytes, fields.attributes);
+        this.#addAttributes(buffer.bytes, fields.attributes);
         if (valueNumber % valuesPerYield === 0) yield;
       }
     }
-    return values;
   }
 
   /** The fast path for most values, which skips encoding and parsing their attributes. */
@@ -192,7 +168,9 @@ export class PackValues {
   }
 
   #addHash(hash: number): void {
-    this.#hashes[hash >>> 30]?.push(hash);
+    if (this.#hashCount === this.#hashes.length) this.#hashes = growArray(this.#hashes);
+    this.#hashes[this.#hashCount] = hash;
+    this.#hashCount += 1;
   }
 
   /** Ignores NaN, which meets no comparison. */
@@ -201,16 +179,8 @@ export class PackValues {
     if (number > this.#max) this.#max = number;
   }
 
-  /** Encodes one shard. If `maxBytes` limits its size, it has more false positives. */
-  encodeFilter(section: SectionId, maxBytes: number): Uint8Array {
-    const hashes = new Set(this.#hashes[filterSections.indexOf(section)]);
-    const shard = new Uint8Array(minShardBytes + Math.ceil(Math.min(maxBytes, (hashes.size * bitsPerValue) / 8)));
-    for (const hash of hashes)
-      for (let probe = 0; probe < probeCount; probe += 1) {
-        const bit = getProbeBit(hash, probe, shard);
-        shard[bit >>> 3] = (shard[bit >>> 3] as number) | (1 << (bit & 7));
-      }
-    return shard;
+  encodeFilter(): Uint8Array {
+    return encodeValueFilter(this.#hashes.subarray(0, this.#hashCount));
   }
 
   encodeRanges(): Uint8Array {

@@ -1,4 +1,4 @@
-/** The packs of an earlier release gain their scan index in the background, and queries return the same results. */
+/** The packs of an earlier release gain their run index in the background, and queries return the same results. */
 import { expect, onTestFinished, test } from 'vitest';
 import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
 import type { GroupsResponse } from '../../src/common/api-types.ts';
@@ -8,7 +8,7 @@ import { startTestCluster } from '../support/fixtures.ts';
 import { fetchMetric } from '../support/metrics.ts';
 import { packLog, waitUntilIndexed } from '../support/node-packing.ts';
 import { OtlpWorkload } from '../support/otlp-workload.ts';
-import type { SearchPage } from '../support/quorate-client.ts';
+import { eventually, type SearchPage } from '../support/quorate-client.ts';
 import { unpackRelease } from '../support/release.ts';
 
 const exportCount = 32;
@@ -63,8 +63,9 @@ test('indexes the packs of 5dcdaf9c, even with packing off', async () => {
   node.program = currentProgramPath;
   node.environment = { ...node.environment, QUORATE_PACK_AFTER: 'off' };
   await node.start();
+  // The packs fill no run, so they are indexed once the node is idle.
+  await eventually('a run index', async () => (await fetchMetric(node.http, 'quorate_run_index_bytes')) > 0);
   await waitUntilIndexed(node);
-  expect(await fetchMetric(node.http, 'quorate_scan_index_bytes')).toBeGreaterThan(0);
   expect(await readResults()).toEqual(before);
   const packReads = await fetchMetric(node.http, 'quorate_pack_reads_total');
   for (const query of ['*=nobody', 'db.rows>1000000000']) expect(await search(query)).toEqual([]);
