@@ -10,7 +10,8 @@ image: quorate:latest
 
 # The flags of `quorate start`, without `--`. docs/configuration.md lists them all.
 settings:
-  # Expires the oldest spans before the volume below fills up.
+  # Expires the oldest spans before the volume below fills up. retention-bytes does not count the indexes, so the volume
+  # must be three times as large.
   retention: 7d
   retention-bytes: 40GB
   # To turn packing off, keep the quotes: Helm reads an unquoted off as false.
@@ -62,7 +63,8 @@ podSecurityContext:
 
 # The volume of each member. Kubernetes does not allow changing it later.
 storage:
-  size: 50Gi
+  # Defaults to 120Gi. An upgrade with Helm keeps the size of the existing StatefulSet instead.
+  size: ''
   # Defaults to the cluster's default storage class.
   class: ''
 

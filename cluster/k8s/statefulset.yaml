@@ -48,7 +48,8 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: QUORATE_CLUSTER
               value: quorate-0=quorate-0.quorate-peers:4319,quorate-1=quorate-1.quorate-peers:4319,quorate-2=quorate-2.quorate-peers:4319
-            # Expires the oldest spans before the volume below fills up.
+            # Expires the oldest spans before the volume below fills up. The size limit does not count the indexes, so
+            # the volume must be three times as large.
             - { name: QUORATE_RETENTION, value: 7d }
             - { name: QUORATE_RETENTION_BYTES, value: 40GB }
           ports:
@@ -85,4 +86,4 @@ spec:
     - metadata: { name: data }
       spec:
         accessModes: [ReadWriteOnce]
-        resources: { requests: { storage: 50Gi } }
+        resources: { requests: { storage: 120Gi } }

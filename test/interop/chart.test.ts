@@ -147,7 +147,7 @@ test('Helm adopts a cluster created from the manifests, then scales and uninstal
   run(helm, 'upgrade', 'quorate', chart, '--set=replicas=5');
   await eventually('five pods', async () => list('pod').length === 5);
   expect(list('pvc')).toEqual(volumes(5));
-  const larger = ['upgrade', 'quorate', chart, '--set=replicas=5,storage.size=60Gi'];
+  const larger = ['upgrade', 'quorate', chart, '--set=replicas=5,storage.size=150Gi'];
   expect(helm(larger).stderr).toContain('updates to statefulset spec');
   run(kubectl, 'delete', 'statefulset/quorate', '--cascade=orphan');
   run(helm, ...larger);

@@ -16,7 +16,7 @@ const deadlineLoader = new URL('extended-deadlines.ts', import.meta.url);
 
 export type NodeEnvironment = Readonly<Record<`QUORATE_${string}`, string>>;
 
-export interface TestClusterOptions extends Pick<LocalClusterOptions, 'mapPeerAddress' | 'wrapper'> {
+export interface TestClusterOptions extends Pick<LocalClusterOptions, 'mapPeerAddress' | 'wrapper' | 'onLine'> {
   readonly nodes?: number;
   /** Returns a node's data directory. Defaults to a path in the cluster's temporary directory. */
   readonly data?: (id: string) => string;
@@ -61,6 +61,7 @@ export class TestCluster {
     data,
     program = process.env['PROGRAM'],
     settings = {},
+    onLine,
     ...localOptions
   }: TestClusterOptions = {}): Promise<TestCluster> {
     const directory = mkdtempSync(join(tmpdir(), 'quorate-test-'));
@@ -83,7 +84,10 @@ export class TestCluster {
         ...deadlineVariables,
         ...plantVariables,
       }),
-      onLine: (_id, line) => leakDetector.scan(line),
+      onLine: (id, line) => {
+        leakDetector.scan(line);
+        onLine?.(id, line);
+      },
       onUnexpectedExit,
     });
     if (program !== undefined) for (const node of cluster.nodes) node.program = program;

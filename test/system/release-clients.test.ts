@@ -1,9 +1,9 @@
-/** The commands and gateways of 1.1.0 work against current nodes, which docs/upgrade.md upgrades before them. */
+/** The commands and gateways of earlier releases work against current nodes, which docs/upgrade.md upgrades before them. */
 import { execFile } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import type { ApiResponse } from '../../src/api/v1/client-types.ts';
 import { LocalGateway } from '../../src/cli/dev/local-gateway.ts';
 import { allocatePort } from '../../src/cli/dev/local-ports.ts';
@@ -13,7 +13,7 @@ import { createTestDirectory, startTestCluster } from '../support/fixtures.ts';
 import { getJson } from '../support/json-spans.ts';
 import { findKeywordTraces, sendKeywordTrace, toKeywordTraceId } from '../support/keyword-traces.ts';
 import { eventually } from '../support/quorate-client.ts';
-import { unpackRelease } from '../support/release.ts';
+import { type Release, unpackRelease } from '../support/release.ts';
 
 /** Returns the output of a command, and rejects if the command fails. */
 async function runCommand(program: string, url: string, args: readonly string[]): Promise<string> {
@@ -50,42 +50,44 @@ async function startGatewayWithCells(program: string): Promise<string> {
 
 const targets: Record<string, (program: string) => Promise<string>> = {
   'a current node': startCurrentNode,
-  'a gateway of 1.1.0 with current members': async (program) =>
+  'their gateway with current members': async (program) =>
     startGateway(program, ['--members', await startCurrentNode()]),
-  'a gateway of 1.1.0 with current cells': startGatewayWithCells,
+  'their gateway with current cells': startGatewayWithCells,
 };
 
-test.each(Object.entries(targets))('the commands of 1.1.0 read and delete traces through %s', async (_, start) => {
-  const { program, remove } = unpackRelease('1.1.0');
-  onTestFinished(remove);
-  const url = await start(program);
-  const run = (...args: readonly string[]): Promise<string> => runCommand(program, url, args);
-  const keywords = ['Ada-Lovelace', 'Charles-Babbage', 'Grace-Hopper', 'Alan-Turing'] as const;
-  const [ada, ...others] = keywords;
-  const runAndListKeywords = async (...args: readonly string[]): Promise<string[]> => {
-    const output = await run(...args);
-    return keywords.filter((keyword) => output.includes(keyword));
-  };
-  for (const keyword of keywords) await sendKeywordTrace(url, keyword);
+describe.each<Release>(['1.1.0', '1.2.0'])('the commands of %s', (release) => {
+  test.each(Object.entries(targets))('read and delete traces through %s', async (_, start) => {
+    const { program, remove } = unpackRelease(release);
+    onTestFinished(remove);
+    const url = await start(program);
+    const run = (...args: readonly string[]): Promise<string> => runCommand(program, url, args);
+    const keywords = ['Ada-Lovelace', 'Charles-Babbage', 'Grace-Hopper', 'Alan-Turing'] as const;
+    const [ada, ...others] = keywords;
+    const runAndListKeywords = async (...args: readonly string[]): Promise<string[]> => {
+      const output = await run(...args);
+      return keywords.filter((keyword) => output.includes(keyword));
+    };
+    for (const keyword of keywords) await sendKeywordTrace(url, keyword);
 
-  await run('ready');
-  expect(await run('tenants')).toContain('default');
-  expect(await run('services')).toContain('(unnamed)');
-  expect(await runAndListKeywords('trace', 'get', toKeywordTraceId(ada))).toEqual([ada]);
-  expect(await runAndListKeywords('trace', 'search')).toEqual(keywords);
-  expect(await runAndListKeywords('trace', 'search', `user.name=${ada}`)).toEqual([ada]);
-  expect(await runAndListKeywords('trace', 'export')).toEqual(keywords);
-  expect(await run('trace', 'aggregate', '--by', 'user.name')).toMatch(/^\(total\) +4$/m);
+    await run('ready');
+    expect(await run('tenants')).toContain('default');
+    expect(await run('services')).toContain('(unnamed)');
+    expect(await runAndListKeywords('trace', 'get', toKeywordTraceId(ada))).toEqual([ada]);
+    expect(await runAndListKeywords('trace', 'search')).toEqual(keywords);
+    expect(await runAndListKeywords('trace', 'search', `user.name=${ada}`)).toEqual([ada]);
+    expect(await runAndListKeywords('trace', 'export')).toEqual(keywords);
+    expect(await run('trace', 'aggregate', '--by', 'user.name')).toMatch(/^\(total\) +4$/m);
 
-  await run('trace', 'delete', toKeywordTraceId(ada));
-  // The columns after the time are the numbers of traces and spans.
-  expect(await run('deletions')).toMatch(/:\d\d +1 +1 /);
-  expect(await findKeywordTraces(url, keywords)).toEqual(others);
-  expect(await runAndListKeywords('trace', 'search')).toEqual(others);
-});
+    await run('trace', 'delete', toKeywordTraceId(ada));
+    // The columns after the time are the numbers of traces and spans.
+    expect(await run('deletions')).toMatch(/:\d\d +1 +1 /);
+    expect(await findKeywordTraces(url, keywords)).toEqual(others);
+    expect(await runAndListKeywords('trace', 'search')).toEqual(others);
+  });
 
-test('the command of 1.1.0 shows the status of a current cluster', async () => {
-  const { program, remove } = unpackRelease('1.1.0');
-  onTestFinished(remove);
-  expect(await runCommand(program, await startCurrentNode(), ['cluster', 'status'])).toMatch(/n1 .*leader +ready/);
+  test('show the status of a current cluster', async () => {
+    const { program, remove } = unpackRelease(release);
+    onTestFinished(remove);
+    expect(await runCommand(program, await startCurrentNode(), ['cluster', 'status'])).toMatch(/n1 .*leader +ready/);
+  });
 });

@@ -64,7 +64,7 @@ const releases: readonly Release[] = [
   '1.2.0',
 ];
 
-test.each<Release>(isReduced ? ['1.0.0', '1.1.0'] : releases)(
+test.each<Release>(isReduced ? ['1.0.0', '1.2.0'] : releases)(
   'upgrades from %s under load, rolls back before the last node, upgrades again, and adds a member',
   { timeout: 600_000 },
   async (release) => {
@@ -169,7 +169,7 @@ async function fetchItems(firstUrl: string, field: string): Promise<unknown[]> {
   return items;
 }
 
-test.each<Release>(isReduced ? ['1.0.0', '1.1.0'] : ['5dcdaf9c', '1.0.0', '1.1.0', '1.2.0'])(
+test.each<Release>(isReduced ? ['1.0.0', '1.2.0'] : ['5dcdaf9c', '1.0.0', '1.1.0', '1.2.0'])(
   'queries return the same results while %s is upgraded under load, and on a node that then copies its data',
   { timeout: 600_000 },
   async (release) => {

@@ -56,7 +56,7 @@ test('no redirect hides an existing page or section', () => {
   expect([...manualRedirects.keys()].filter((from) => locations.has(from))).toEqual([]);
 });
 
-test('every page and section of the 1.1.0 manual exists or has a redirect', () => {
+test('every page and section of the manuals of 1.1.0 and 1.2.0 exists or has a redirect', () => {
   const released = read('test/promises/manual-locations.txt')
     .trim()
     .split('\n')

@@ -5,6 +5,13 @@
 {{- range until (int .Values.replicas) }}
 {{- $members = append $members (printf "%s-%d=%s-%d.%s-peers:4319" $name . $name . $name) }}
 {{- end }}
+{{- /* Kubernetes rejects a change of the volume's size, so a new default must not apply to an existing StatefulSet. */}}
+{{- $volumeSize := .Values.storage.size }}
+{{- if not $volumeSize }}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- $volumeSize = (first .spec.volumeClaimTemplates).spec.resources.requests.storage }}
+{{- end }}
+{{- end }}
 {{- $settings := .Values.settings }}
 {{- if .Values.tls }}
 {{- $ofCommands := dict "url" "https://localhost:4318" "ca-file" "/tls/ca.crt" "certificate" "/tls" }}
@@ -134,4 +141,4 @@ spec:
         {{- with .Values.storage.class }}
         storageClassName: {{ quote . }}
         {{- end }}
-        resources: { requests: { storage: {{ quote .Values.storage.size }} } }
+        resources: { requests: { storage: {{ $volumeSize | default "120Gi" | quote }} } }

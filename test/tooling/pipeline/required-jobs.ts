@@ -8,6 +8,7 @@ const otherRequiredFiles = [
   'test/interop/linearizability.test.ts',
   'test/system/rolling-upgrade.test.ts',
   'test/system/backup-upgrade.test.ts',
+  'test/system/level-17-upgrade.test.ts',
   'test/sim/plant-rotation.test.ts',
 ];
 
