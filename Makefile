@@ -141,12 +141,12 @@ fuzz: install ## fuzz the decoders against each other, by default for a minute; 
 	@node test/fuzz/main.ts $(call flag,TARGET,--target) $(call flag,SEED,--seed) $(call flag,INPUTS,--inputs) \
 	  $(call flag,FOR,--seconds)
 
-bench: install ## run the benchmarks, with a three-node etcd cluster as the baseline; ROUNDS=5, SECONDS=10, SPANS=n stored, PACK_AFTER=5m for default nodes, ONLY=load,steady,small,modes,lock,events,gateway,failover,latency,archive,archive-backlog,beside-archive,deletion,alerts,packs,peers,day,tenants; for packs, PARTS=size,ingest; for peers, PARTS=cpu,packed,restart,recent; for day, MESSY=1 and COPY_BASELINE=1; for peers and day, VICTORIA_TRACES=binary, QUERIES=text, DIR=directory to keep the stores in; for all three, RECORDING=file; for those, small and tenants, BASELINE=another checkout; for small, VICTORIA_TRACES=binary
+bench: install ## run the benchmarks, of which ONLY=fleet is the headline one; ROUNDS=5, SECONDS=10, SPANS=n stored, PACK_AFTER=5m for default nodes, ONLY=fleet,load,steady,small,modes,lock,events,gateway,failover,latency,archive,archive-backlog,beside-archive,deletion,alerts,packs,peers,day,tenants; for fleet, PARTS=everyday,further,clients,gateway,live and SEED=n; for packs, PARTS=size,ingest; for peers, PARTS=cpu,packed,restart,recent; for day, MESSY=1; for fleet and day, COPY_BASELINE=1; for fleet, peers and day, QUERIES=text and DIR=directory to keep the stores in; for those and small, VICTORIA_TRACES=binary and PROGRAM=a package's bin/quorate; for those, packs and tenants, BASELINE=another checkout; for packs, peers and day, RECORDING=file
 	@node bench/main.ts $(call flag,ROUNDS,--rounds) $(call flag,SECONDS,--seconds) $(call flag,SPANS,--spans) \
 	  $(call flag,KILLS,--kills) $(call flag,NODES,--nodes) $(call flag,ONLY,--only) $(call flag,DIR,--dir) \
 	  $(call flag,PARTS,--parts) $(call flag,RECORDING,--recording) $(call flag,BASELINE,--baseline) \
 	  $(call flag,PACK_AFTER,--pack-after) $(call flag,VICTORIA_TRACES,--victoria-traces) $(if $(QUERIES),--queries '$(QUERIES)') \
-	  $(if $(MESSY),--messy) $(if $(COPY_BASELINE),--copy-baseline)
+	  $(call flag,SEED,--seed) $(call flag,PROGRAM,--program) $(if $(MESSY),--messy) $(if $(COPY_BASELINE),--copy-baseline)
 
 bench-scale: install ## measure how memory, queries and operations grow from 30 to 300 million spans, resuming an interrupted run; SPANS=n,n, DIR=directory to keep the run in, DISK_PERCENT=50
 	@node bench/scale/main.ts $(call flag,SPANS,--spans) $(call flag,DIR,--dir) $(call flag,DISK_PERCENT,--disk-percent)

@@ -5,6 +5,8 @@
 import { smallExportBytes } from '../test/support/small-exports.ts';
 import { listDayFailures, renderDay } from './day/day-report.ts';
 import { type DaySettings, measureDay } from './day/day.ts';
+import { listFleetFailures, renderFleet } from './fleet/fleet-report.ts';
+import { type FleetSettings, measureFleet } from './fleet/fleet.ts';
 import type { MachineInfo } from './harness/measure.ts';
 import type { RunOptions } from './harness/phases.ts';
 import type { SectionContext, SharedClusterContext } from './harness/section-context.ts';
@@ -27,11 +29,12 @@ import { measureSteadyLoad, renderSteadyLoad } from './sections/steady-load.ts';
 import { measureTenants, renderTenants } from './sections/tenants.ts';
 
 export interface StandaloneContext extends SectionContext {
-  /** The value of `--dir`, in which the peers and day sections keep their stores for the next run. */
+  /** The value of `--dir`, in which the fleet, peers and day sections keep their stores for the next run. */
   readonly persistentDirectory: string | undefined;
   readonly packs: PacksSettings;
   readonly peers: PeersSettings;
   readonly day: DaySettings;
+  readonly fleet: FleetSettings;
 }
 
 interface Workload {
@@ -56,6 +59,14 @@ const defineShared = <Result>(section: Section<Result, SharedClusterContext>) =>
 
 /** These sections start their own nodes, and run before the shared cluster starts. */
 export const standaloneSections = {
+  fleet: defineStandalone({
+    name: 'fleet',
+    measure: ({ testbed, fleet, spans = 10_000_000, rounds, seconds, persistentDirectory }) =>
+      measureFleet(fleet, { spans, rounds, seconds, persistentDirectory, temporaryDirectory: testbed.directory }),
+    render: renderFleet,
+    hasFailed: (result) => listFleetFailures(result).length > 0,
+    getWorkload: ({ bytesPerSpan }) => ({ nodes: 1, bytesPerSpan }),
+  }),
   steady: defineStandalone({
     name: 'steady',
     measure: measureSteadyLoad,

@@ -12,6 +12,7 @@ export function renderReport(result: BenchResult): string {
     result[key] === undefined || section.render === undefined ? [] : [section.render(result[key])],
   );
   return [renderConditions(result), renderBudget(result), ...renderedSections, renderAnomalies(result)]
+    .filter((lines) => lines.length > 0)
     .map((lines) => lines.join('\n'))
     .join('\n\n');
 }
@@ -50,12 +51,15 @@ function renderConditions({ machine, load, ...result }: BenchResult): string[] {
   ];
 }
 
+/** Returns no lines if the run has measured none of the targets. */
 function renderBudget(result: BenchResult): string[] {
+  const budgetRows = buildBudgetRows(result);
+  if (budgetRows.every(({ quorate }) => quorate === undefined || quorate.rounds === 0)) return [];
   const formatCells = (stats: RoundStats | undefined): string[] =>
     stats === undefined || stats.rounds === 0
       ? ['', '']
       : [formatFigure(stats.median), stats.rounds === 1 ? '' : formatRange(stats)];
-  const rows = buildBudgetRows(result).map((row) => [
+  const rows = budgetRows.map((row) => [
     row.label,
     row.unit,
     row.target,

@@ -4,7 +4,7 @@ import { sendChecked, withClient } from '../harness/clients.ts';
 import { startCpuMeter } from '../harness/measure.ts';
 import { sumBy } from '../harness/statistics.ts';
 import type { Dialect } from '../peers/query-cases.ts';
-import { type Store, tenantHeader } from '../peers/stores.ts';
+import { formatLastNs, type Store, tenantHeader } from '../peers/stores.ts';
 import type { Job } from './jobs.ts';
 import { formatGroupKey, formatStepKey } from './payments.ts';
 import type { Question } from './questions.ts';
@@ -30,9 +30,6 @@ interface Protocol {
 }
 
 const timeout = '4m';
-
-/** The end of a range is inclusive in VictoriaTraces. */
-const formatLastNs = (toMs: number): string => new Date(toMs - 1).toISOString().replace('Z', '999999Z');
 
 const protocols: Readonly<Record<Dialect, Protocol>> = {
   quorate: {

@@ -1,20 +1,15 @@
 /** The report of the day benchmark. Times are medians of the rounds, and ratios divide those medians. */
 import { formatCount, pluralize } from '../../src/common/format.ts';
-import { median, sumBy } from '../harness/statistics.ts';
-import { formatFigure, formatTable } from '../harness/table.ts';
+import { geometricMean, median, sumBy } from '../harness/statistics.ts';
+import { formatFigure, formatRatio, formatTable } from '../harness/table.ts';
+import { describeStore, formatLoadRows, type StoreResult } from '../peers/loaded-stores.ts';
 import type { StoreName } from '../peers/stores.ts';
 import type { RunKind } from './cases.ts';
 import type { DayRound, RunSample } from './day-rounds.ts';
-import { dayColumnCache, type DayResult, type StoreOrigin, type StoreResult } from './day.ts';
+import { dayColumnCache, type DayResult } from './day.ts';
 
 /** The kernel counts CPU time in ticks. In a ratio, a shorter time counts as one tick, so that no ratio is 0. */
 const cpuTickMs = 10;
-
-const originNotes: Readonly<Record<StoreOrigin, string>> = {
-  loaded: '',
-  reused: ' (loaded by an earlier run)',
-  copied: " (on a copy of the baseline's store)",
-};
 
 const listSamples = ({ rounds }: DayResult): RunSample[] => rounds.flatMap(({ samples }) => samples);
 
@@ -29,7 +24,6 @@ const divideCpuTimes = (dividend: readonly RunSample[], divisor: readonly RunSam
   Math.max(cpuTickMs, getMedianMs(dividend, kind, 'cpuMs')) / Math.max(cpuTickMs, getMedianMs(divisor, kind, 'cpuMs'));
 
 const formatSeconds = (ms: number): string => (Number.isNaN(ms) ? '-' : (ms / 1_000).toFixed(3));
-const formatRatio = (ratio: number): string => (ratio < 1 ? ratio.toFixed(3) : formatFigure(ratio));
 const formatRuns = (format: (kind: RunKind) => string): string => `${format('first')} / ${format('repeat')}`;
 
 /** Describes the first wrong or incomplete answer of each store to each question. */
@@ -47,7 +41,7 @@ export function renderDay(result: DayResult): string[] {
   const failures = listDayFailures(result);
   return [
     `A ${isMessy ? 'messy ' : ''}day of ${formatCount(spans)} spans (${dataset}) on one node, with a column cache of ${dayColumnCache}.`,
-    ...stores.map(({ name, program, origin }) => `${name}: ${program}${originNotes[origin]}`),
+    ...stores.map(describeStore),
     '',
     `The first run / its repeat, as medians of ${pluralize(rounds.length, 'restart')}. The repeat of the chart moves it by one step.`,
     '"whole" is the share of the scanned spans that took the whole-span path in first runs.',
@@ -91,7 +85,7 @@ function renderPeerRatios(result: DayResult): string[] {
   const computeRatio = (label: string, peer: StoreName, kind: RunKind): number =>
     divideCpuTimes(selectSamples(result, 'Quorate', label), selectSamples(result, peer, label), kind);
   const computeMean = (peer: StoreName, kind: RunKind): number =>
-    Math.exp(sumBy(labels, (label) => Math.log(computeRatio(label, peer, kind))) / labels.length);
+    geometricMean(labels.map((label) => computeRatio(label, peer, kind)));
   const rows = labels.map((label) => [
     label,
     ...peers.map((peer) => formatRuns((kind) => formatRatio(computeRatio(label, peer, kind)))),
@@ -133,19 +127,17 @@ function renderVariantRatios(result: DayResult): string[] {
 }
 
 function renderResources({ stores, rounds }: DayResult): string[] {
-  const formatRow = (label: string, pick: (store: StoreResult) => number | undefined): string[] => [
+  const formatRow = (label: string, pick: (store: StoreResult) => number): string[] => [
     label,
-    ...stores.map((store) => formatFigure(pick(store) ?? Number.NaN)),
+    ...stores.map((store) => formatFigure(pick(store))),
   ];
   const listByRound = (name: StoreName, figure: Exclude<keyof DayRound, 'samples'>): number[] =>
     rounds.map((round) => round[figure][name] ?? Number.NaN);
   return formatTable(
     ['', ...stores.map(({ name }) => name)],
     [
-      formatRow('CPU us per ingested span, including background work', ({ load }) => load?.cpuUsPerSpan),
-      formatRow('bytes per span on disk', ({ diskBytesPerSpan }) => diskBytesPerSpan),
+      ...formatLoadRows(stores),
       formatRow('CPU s from the start until idle', ({ name }) => median(listByRound(name, 'warmUpCpuMs')) / 1_000),
-      formatRow('peak anonymous memory while loading, MiB', ({ load }) => load?.peakMemoryMiB),
       formatRow('peak anonymous memory during the plain questions, MiB', ({ name }) =>
         Math.max(...listByRound(name, 'sharedPeaksMiB')),
       ),

@@ -1,10 +1,10 @@
 /** The rounds of the day benchmark. Each restarts the stores and sends the same requests, so its caches are equal. */
 import { fetchMetric } from '../../test/support/metrics.ts';
 import { logProgress } from '../harness/command-line.ts';
-import { readCpuUs, readMemoryMiB } from '../harness/measure.ts';
+import { readCpuUs } from '../harness/measure.ts';
 import { withRunning } from '../peers/peers.ts';
-import { orderForRound } from '../peers/rounds.ts';
-import { QuorateStore, type Store, type StoreName, waitUntilIdleFor } from '../peers/stores.ts';
+import { type ByStore, orderForRound, withMemorySampling } from '../peers/rounds.ts';
+import { type Store, type StoreName, waitUntilQuiet } from '../peers/stores.ts';
 import { askQuestion, runJob, type Sample } from './answers.ts';
 import type { QuestionRun, RoundPlan, RunKind } from './cases.ts';
 
@@ -21,24 +21,12 @@ interface ScannedSpans {
   readonly whole: number;
 }
 
-type ByStore = Partial<Record<StoreName, number>>;
-
 export interface DayRound {
   /** From the start of the process until it has become idle. */
   readonly warmUpCpuMs: ByStore;
   readonly sharedPeaksMiB: ByStore;
   readonly variantPeaksMiB: ByStore;
   readonly samples: readonly RunSample[];
-}
-
-/** Long enough for work that a node starts only once it is idle. */
-const minIdleMs = 10_000;
-const memorySampleIntervalMs = 100;
-
-/** Resolves once the store has been idle for `minIdleMs`, and has no indexing backlog. */
-export async function waitUntilQuiet(store: Store): Promise<void> {
-  if (store instanceof QuorateStore) await store.waitUntilSettled(minIdleMs);
-  else await waitUntilIdleFor(store, minIdleMs);
 }
 
 export function measureRound(stores: readonly Store[], plan: RoundPlan, round: number): Promise<DayRound> {
@@ -84,25 +72,4 @@ async function fetchScannedSpans({ dialect, url }: Store): Promise<ScannedSpans>
     columns: await fetchMetric(url, 'quorate_scanned_spans_total{path="columns"}'),
     whole: await fetchMetric(url, 'quorate_scanned_spans_total{path="whole"}'),
   };
-}
-
-/** Samples anonymous memory while `body` runs, because the kernel's own peak includes mapped files. */
-export async function withMemorySampling<Result>(
-  stores: readonly Store[],
-  body: () => Promise<Result>,
-): Promise<{ result: Result; peaksMiB: ByStore }> {
-  const peaksMiB: ByStore = {};
-  const sample = (): void => {
-    for (const store of stores)
-      try {
-        const memoryMiB = readMemoryMiB(store.pid);
-        if (memoryMiB > (peaksMiB[store.name] ?? 0)) peaksMiB[store.name] = memoryMiB;
-      } catch {
-        // The store has no process while it restarts.
-      }
-  };
-  const timer = setInterval(sample, memorySampleIntervalMs);
-  const result = await body().finally(() => clearInterval(timer));
-  sample();
-  return { result, peaksMiB };
 }

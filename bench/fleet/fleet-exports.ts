@@ -5,12 +5,11 @@
  * Messages are built as Latin-1 strings, with one character per byte, because V8 concatenates strings without copying.
  * All text in the fleet is ASCII.
  */
+import { spanKind, statusCode } from '../../src/otlp/constants.ts';
 import type { FleetSpan, FleetTraffic, FleetTrace } from './fleet-traffic.ts';
 import { type FleetAttributes, flushIntervalUs, type Pod } from './topology.ts';
 
 const minExportSpans = 512;
-const spanKindCodes = { server: 2, client: 3, producer: 4 };
-const errorStatusCode = 2;
 
 const encodeVarint = (value: number): string =>
   value < 128
@@ -46,7 +45,7 @@ function encodeAttributes(field: number, attributes: FleetAttributes): string {
 function encodeSpan(span: FleetSpan): string {
   let encoded = encodeId(1, span.traceId) + encodeId(2, span.spanId);
   if (span.parentSpanId !== null) encoded += encodeId(4, span.parentSpanId);
-  encoded += encodeBytes(5, span.name) + encodeInteger(6, spanKindCodes[span.kind]);
+  encoded += encodeBytes(5, span.name) + encodeInteger(6, spanKind[span.kind]);
   encoded += encodeTime(7, span.startUs) + encodeTime(8, span.endUs) + encodeAttributes(9, span.attributes);
   if (span.exception !== null) {
     const attributes = encodeAttributes(3, {
@@ -56,7 +55,7 @@ function encodeSpan(span: FleetSpan): string {
     });
     encoded += encodeBytes(11, encodeTime(1, span.endUs) + encodeBytes(2, 'exception') + attributes);
   }
-  if (span.isError) encoded += encodeBytes(15, encodeInteger(3, errorStatusCode));
+  if (span.isError) encoded += encodeBytes(15, encodeInteger(3, statusCode.error));
   return encodeBytes(2, encoded);
 }
 

@@ -26,6 +26,11 @@ export class FleetRandom {
     this.#state = seed;
   }
 
+  /** Skips 2^31 draws, which is enough for 100 million spans. */
+  skipHalfPeriod(): void {
+    this.#state ^= 1 << 31;
+  }
+
   chance(probability: number): boolean {
     return this.#nextFraction() < probability;
   }

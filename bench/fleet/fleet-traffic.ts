@@ -56,6 +56,9 @@ export const fleetMarginMs = minuteMs;
 /** One prompt in a hundred has this word, and no other value does. */
 export const refundWord = 'chargeback';
 
+/** The root covers the times of all other spans. */
+export const getRootSpan = ({ spans }: FleetTrace): FleetSpan => getItem(spans, spans.length - 1);
+
 const sessionUs = 30 * minuteMs * 1_000;
 /** The time from the start of a call to the start of the callee's span, and likewise between their ends. */
 const networkDelayUs = 300;
@@ -92,6 +95,13 @@ export class FleetTraffic {
     this.options = options;
     this.#random = new FleetRandom(options.seed);
     this.topology = new Topology(this.#random);
+  }
+
+  /** Returns traffic of the same services and pods that shares no trace with that of the constructor. */
+  static createContinuation(options: FleetOptions): FleetTraffic {
+    const traffic = new FleetTraffic(options);
+    traffic.#random.skipHalfPeriod();
+    return traffic;
   }
 
   /** Yields the traces in the order in which they start. */

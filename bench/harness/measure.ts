@@ -28,6 +28,34 @@ export function startCpuMeter(pids: readonly number[]): () => number {
   return () => sumBy(pids, readCpuUs) - startUs;
 }
 
+/**
+ * Like `startCpuMeter`, but precise enough for a request that takes a millisecond, because it reads the scheduler's time
+ * of each thread. That omits the threads that have exited meanwhile, so the coarse total is a lower bound of the result.
+ */
+export function startPreciseCpuMeter(pids: readonly number[]): () => number {
+  const readCoarseUs = startCpuMeter(pids);
+  const startUsByThread = readCpuUsByThread(pids);
+  // User and system time are each rounded down to a tick.
+  const maxCoarseErrorUs = (2e6 / ticksPerSecond) * pids.length;
+  return () => {
+    const preciseUs = sumBy([...readCpuUsByThread(pids)], ([thread, us]) => us - (startUsByThread.get(thread) ?? 0));
+    return Math.max(preciseUs, readCoarseUs() - maxCoarseErrorUs);
+  };
+}
+
+function readCpuUsByThread(pids: readonly number[]): Map<string, number> {
+  const cpuUsByThread = new Map<string, number>();
+  for (const pid of pids)
+    for (const thread of readdirSync(`/proc/${pid}/task`))
+      try {
+        const [runNs] = readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'utf8').split(' ');
+        cpuUsByThread.set(thread, Number(runNs) / 1_000);
+      } catch {
+        // The thread has exited since the directory was listed.
+      }
+  return cpuUsByThread;
+}
+
 /** Returns the user plus system time of all threads of a process. */
 export function readCpuUs(pid: number): number {
   return parseCpuUs(readFileSync(`/proc/${pid}/stat`, 'utf8'));

@@ -19,6 +19,8 @@ export interface RoundStats {
 export const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
 export const sumBy = <T>(items: readonly T[], pick: (item: T) => number): number => sum(items.map(pick));
 
+export const geometricMean = (values: readonly number[]): number => Math.exp(sumBy(values, Math.log) / values.length);
+
 /** Unlike the nearest-rank p50, the median of an even number of rounds is the mean of the middle two. */
 export const median = (rounds: readonly number[]): number => summarizeRounds(rounds).median;
 

@@ -35,6 +35,8 @@ export function formatFigure(value: number): string {
   return value.toLocaleString('en', { minimumFractionDigits: digits, maximumFractionDigits: digits });
 }
 
+export const formatRatio = (ratio: number): string => (ratio < 1 ? ratio.toFixed(3) : formatFigure(ratio));
+
 export const formatRange = ({ min, max }: RoundStats): string => `${formatFigure(min)}..${formatFigure(max)}`;
 
 /** Formats as `median (min..max)`. */

@@ -140,18 +140,19 @@ function readManifest(path: string, programs: PeersSettings['programs']): Manife
   return storeNames.every(isLoaded) ? manifest : null;
 }
 
-/** `environment` applies to the Quorate nodes. */
+/** `environment` and `packAfter` apply to the Quorate nodes. If `packAfter` is null, they use their default. */
 export async function preparePackedStores(
   programs: PeersSettings['programs'],
   directory: string,
   environment: Readonly<Record<string, string>> = {},
+  packAfter: string | null = '1s',
 ): Promise<Store[]> {
   const stores: Store[] = [];
   for (const name of storeNames) {
     const [program, data] = [programs[name], join(directory, name)];
     if (program === undefined) continue;
     if (name === 'VictoriaTraces') stores.push(new VictoriaTracesStore(program, data));
-    else stores.push(await QuorateStore.prepare(name, program, data, '1s', environment));
+    else stores.push(await QuorateStore.prepare(name, program, data, packAfter, environment));
   }
   return stores;
 }

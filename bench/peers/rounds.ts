@@ -1,7 +1,7 @@
 /** Measures the stores in alternating rounds. Every response is checked, and a wrong one ends the benchmark. */
 import { withClient } from '../harness/clients.ts';
 import { logProgress } from '../harness/command-line.ts';
-import { startCpuMeter } from '../harness/measure.ts';
+import { readMemoryMiB, startCpuMeter } from '../harness/measure.ts';
 import { percentile, sum } from '../harness/statistics.ts';
 import { replayExports } from '../packs/dataset.ts';
 import { runSearch } from '../search/search-client.ts';
@@ -18,12 +18,16 @@ export interface Row {
   readonly caveats: Partial<Record<StoreName, string>>;
 }
 
+export type ByStore = Partial<Record<StoreName, number>>;
+
 /** In each round, a query is repeated until it has reached either limit. */
 const maxRepeats = 25;
 const maxSampleMs = 400;
 
 /** The kernel counts CPU time in steps of 10 ms, so a cold sample is the mean of several runs. */
 const maxColdRepeats = 5;
+
+const memorySampleIntervalMs = 100;
 
 const createRow = (label: string): Row => ({ label, samples: {}, caveats: {} });
 
@@ -149,4 +153,25 @@ export async function measureLoading(stores: readonly Store[], workload: Workloa
     }
   }
   return [total, byRound];
+}
+
+/** Samples anonymous memory while `body` runs, because the kernel's own peak includes mapped files. */
+export async function withMemorySampling<Result>(
+  stores: readonly Store[],
+  body: () => Promise<Result>,
+): Promise<{ result: Result; peaksMiB: ByStore }> {
+  const peaksMiB: ByStore = {};
+  const sample = (): void => {
+    for (const store of stores)
+      try {
+        const memoryMiB = readMemoryMiB(store.pid);
+        if (memoryMiB > (peaksMiB[store.name] ?? 0)) peaksMiB[store.name] = memoryMiB;
+      } catch {
+        // The store has no process while it restarts.
+      }
+  };
+  const timer = setInterval(sample, memorySampleIntervalMs);
+  const result = await body().finally(() => clearInterval(timer));
+  sample();
+  return { result, peaksMiB };
 }

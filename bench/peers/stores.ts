@@ -1,4 +1,4 @@
-/** The stores that the peers and day benchmarks compare. Each is a single process that listens on loopback. */
+/** The stores that the peers, day and fleet benchmarks compare. Each is a single process that listens on loopback. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { setTimeout as delay } from 'node:timers/promises';
 import { LocalCluster } from '../../src/cli/dev/local-cluster.ts';
@@ -27,8 +27,13 @@ export interface Store {
   readonly dialect: Dialect;
   readonly url: string;
   readonly pid: number;
+  readonly program: string;
+  /** The data directory. */
+  readonly data: string;
   start(): Promise<void>;
   stop(): Promise<void>;
+  /** Resolves once the store has acknowledged the exports. */
+  send(exports: IterableIterator<OtlpExport>): Promise<void>;
   /** Sends the exports, and resolves once the background work that they cause has ended. */
   load(exports: IterableIterator<OtlpExport>): Promise<void>;
   /** Brings the remaining spans into their final format. Returns the CPU time that this took, in microseconds. */
@@ -40,9 +45,14 @@ export const tenantHeader = 'x-scope-orgid';
 const exportsInFlight = 16;
 /** Longer than the polling intervals of background work. */
 const idleWindowMs = 1_500;
+/** Long enough for work that a node starts only once it is idle. */
+const minQuietMs = 10_000;
 const maxIdleCores = 0.06;
 /** A version that lacks one of these metrics has no such backlog. */
 const indexBacklogMetrics = ['quorate_run_index_pending_packs'];
+
+/** Formats the end of a range for VictoriaTraces, where it is inclusive. */
+export const formatLastNs = (toMs: number): string => new Date(toMs - 1).toISOString().replace('Z', '999999Z');
 
 export function* toTraceExports(bodies: Iterable<Buffer>): Generator<OtlpExport, void, void> {
   for (const body of bodies) yield { signal: 'traces', body };
@@ -71,7 +81,7 @@ export const waitUntilIdle = (store: Pick<Store, 'name' | 'pid'>): Promise<void>
   waitUntilIdleFor(store, idleWindowMs);
 
 /** Resolves once the process has used almost no CPU time in each window of the last `minIdleMs`. */
-export async function waitUntilIdleFor(store: Pick<Store, 'name' | 'pid'>, minIdleMs: number): Promise<void> {
+async function waitUntilIdleFor(store: Pick<Store, 'name' | 'pid'>, minIdleMs: number): Promise<void> {
   let idleMs = 0;
   const isIdle = async (): Promise<boolean> => {
     const readUsedUs = startCpuMeter([store.pid]);
@@ -80,6 +90,12 @@ export async function waitUntilIdleFor(store: Pick<Store, 'name' | 'pid'>, minId
     return idleMs >= minIdleMs;
   };
   await eventually(`${store.name} to become idle`, isIdle, { timeoutMs: hourMs, intervalMs: 0 });
+}
+
+/** Resolves once the store has been idle for ten seconds, and has no indexing backlog. */
+export async function waitUntilQuiet(store: Store): Promise<void> {
+  if (store instanceof QuorateStore) await store.waitUntilSettled(minQuietMs);
+  else await waitUntilIdleFor(store, minQuietMs);
 }
 
 export class QuorateStore implements Store {
@@ -119,6 +135,24 @@ export class QuorateStore implements Store {
     return getPid(this.#node);
   }
 
+  /** The `HOST:PORT` address for gRPC. */
+  get grpc(): string {
+    return this.#node.grpc;
+  }
+
+  get program(): string {
+    return this.#node.program;
+  }
+
+  get data(): string {
+    return this.#node.data;
+  }
+
+  /** Adds environment variables for the next start. */
+  configure(settings: Readonly<Record<string, string>>): void {
+    this.#node.environment = { ...this.#node.environment, ...settings };
+  }
+
   start(): Promise<void> {
     return this.#node.start();
   }
@@ -127,8 +161,12 @@ export class QuorateStore implements Store {
     await this.#node.stop();
   }
 
+  send(exports: IterableIterator<OtlpExport>): Promise<void> {
+    return sendExports(this.url, '/v1', exports);
+  }
+
   async load(exports: IterableIterator<OtlpExport>): Promise<void> {
-    await sendExports(this.url, '/v1', exports);
+    await this.send(exports);
     await waitUntilIdle(this);
   }
 
@@ -146,7 +184,7 @@ export class QuorateStore implements Store {
   /** Restarts the node with one small column cache, which one full-text search fills. */
   async shrinkColumnCache(): Promise<void> {
     await this.stop();
-    this.#node.environment = { ...this.#node.environment, QUORATE_COLUMN_CACHE: '8MiB', QUORATE_WORKERS: '1' };
+    this.configure({ QUORATE_COLUMN_CACHE: '8MiB', QUORATE_WORKERS: '1' });
     await this.start();
     await this.waitUntilSettled();
   }
@@ -161,6 +199,10 @@ export class QuorateStore implements Store {
     await eventually(`${this.name} to index its packs`, isSettled, { timeoutMs: hourMs, intervalMs: 0 });
   }
 
+  async fetchPackedBytes(): Promise<number> {
+    return (await fetchPackingStatus(this.#node)).bytes;
+  }
+
   async hasPacks(): Promise<boolean> {
     return (await fetchPackingStatus(this.#node)).packCount > 0;
   }
@@ -169,15 +211,15 @@ export class QuorateStore implements Store {
 export class VictoriaTracesStore implements Store {
   readonly name = 'VictoriaTraces';
   readonly dialect = 'victoriaTraces';
-  readonly #program: string;
-  readonly #data: string;
+  readonly program: string;
+  readonly data: string;
   #address = '';
   #process: ChildProcess | null = null;
   #exited: Promise<unknown> = Promise.resolve();
 
   constructor(program: string, data: string) {
-    this.#program = program;
-    this.#data = data;
+    this.program = program;
+    this.data = data;
     process.once('exit', () => this.#process?.kill('SIGKILL'));
   }
 
@@ -191,20 +233,20 @@ export class VictoriaTracesStore implements Store {
 
   async start(): Promise<void> {
     this.#address = `127.0.0.1:${await allocatePort()}`;
-    const flags = [`-httpListenAddr=${this.#address}`, `-storageDataPath=${this.#data}`, '-loggerLevel=ERROR'];
-    const child = spawn(this.#program, flags, { stdio: ['ignore', 'ignore', 'inherit'] });
+    const flags = [`-httpListenAddr=${this.#address}`, `-storageDataPath=${this.data}`, '-loggerLevel=ERROR'];
+    const child = spawn(this.program, flags, { stdio: ['ignore', 'ignore', 'inherit'] });
     this.#process = child;
     this.#exited = new Promise((resolve) => child.on('error', resolve).on('close', resolve));
     void this.#exited.then(() => (this.#process = null));
     const isReadyOrGone = async (): Promise<boolean> =>
       this.#process === null ||
-      this.#get('/health').then(
+      this.#request('GET', '/health').then(
         () => true,
         () => false,
       );
     await eventually(`${this.name} to start`, isReadyOrGone, { intervalMs: 50 });
     if (child.pid === undefined || child.exitCode !== null)
-      throw new Error(`${this.#program} did not start: ${String(await this.#exited)}`);
+      throw new Error(`${this.program} did not start: ${String(await this.#exited)}`);
   }
 
   async stop(): Promise<void> {
@@ -212,9 +254,13 @@ export class VictoriaTracesStore implements Store {
     await this.#exited;
   }
 
+  send(exports: IterableIterator<OtlpExport>): Promise<void> {
+    return sendExports(this.url, '/insert/opentelemetry/v1', exports);
+  }
+
   async load(exports: IterableIterator<OtlpExport>): Promise<void> {
-    await sendExports(this.url, '/insert/opentelemetry/v1', exports);
-    await this.#get('/internal/force_flush');
+    await this.send(exports);
+    await this.#request('POST', '/internal/force_flush');
     await waitUntilIdle(this);
   }
 
@@ -222,7 +268,7 @@ export class VictoriaTracesStore implements Store {
     return 0;
   }
 
-  #get(path: string): Promise<unknown> {
-    return withClient(this.url, (client) => sendChecked(client, { path }));
+  #request(method: 'GET' | 'POST', path: string): Promise<unknown> {
+    return withClient(this.url, (client) => sendChecked(client, { method, path }));
   }
 }
