@@ -5,6 +5,7 @@ import type { NotSearchedReason } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { statuses } from '../../query/language/keywords.ts';
 import { everySpan, type SpanCondition } from '../../query/language/query.ts';
+import { compareStrings } from '../../query/merge.ts';
 import { parseField } from '../../query/traceql/parse-expression.ts';
 import {
   type Expression,
@@ -131,10 +132,10 @@ export async function tagListingRoutes(
     const values = await listValues(request, reply, fields);
     const isKeyword = fields.some(({ type }) => type === 'status' || type === 'kind');
     const typedValues = values.map((value) => ({
-      type: isKeyword ? 'keyword' : typeNames[typeof value],
+      type: isKeyword ? 'keyword' : (typeNames[typeof value] as string),
       value: formatScalar(value),
     }));
-    const tagValues = typedValues.toSorted((a, b) => (`${a.value}\0${a.type}` < `${b.value}\0${b.type}` ? -1 : 1));
+    const tagValues = typedValues.toSorted((a, b) => compareStrings(a.value, b.value) || compareStrings(a.type, b.type));
     return { tagValues, metrics: {} };
   });
   addTagValuesRoute<RawParameters>(server, '/api/search/tag', async (tag, request, reply) => {

@@ -45,8 +45,13 @@ export class ScopeReducer {
     this.#keys = Array.from(new Set(keys), (key) => Buffer.from(key));
   }
 
+  /** Returns the KeyValue messages with the keys. */
+  selectResourceAttributes(resourceBytes: Uint8Array): Uint8Array[] {
+    return selectAttributes(resourceBytes, getResourceAttributes(resourceBytes), this.#keys);
+  }
+
   reduce({ resourceBytes, scopeBytes }: BlockScope): ReducedScope {
-    const attributes = selectAttributes(resourceBytes, getResourceAttributes(resourceBytes), this.#keys);
+    const attributes = this.selectResourceAttributes(resourceBytes);
     const scopeAttributes = selectAttributes(scopeBytes, getScopeAttributes(scopeBytes), this.#keys);
     const writer = new ByteWriter();
     // The provenance, which has the tenant, precedes all other fields.

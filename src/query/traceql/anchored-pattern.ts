@@ -1,5 +1,6 @@
 /** TraceQL patterns, which must match the whole string. */
-import { compilePattern, computePatternCost, encodeLiteral } from '../language/pattern.ts';
+import { limits } from '../../common/limits.ts';
+import { compilePattern, computePatternCost, encodeLiteral, type Pattern } from '../language/pattern.ts';
 import type { AnchoredPattern } from './ast.ts';
 
 /**
@@ -18,8 +19,39 @@ export const computeAnchoredPatternCost = (source: string): number =>
 export function compileAnchoredPattern(source: string): AnchoredPattern {
   const literals = parseLiterals(source);
   // A list of literals is matched by set lookup, so it is exempt from the size limit for patterns.
-  const compiled = compilePattern(literals === null ? toNativePattern(source) : '^$');
-  return { literals: literals === null ? null : new Set(literals), source, compiled };
+  if (literals !== null) return { literals: new Set(literals), source, compiled: toPattern(() => false, '') };
+  const substring = parseSubstringPattern(source);
+  if (substring === null) return { literals, source, compiled: compilePattern(toNativePattern(source)) };
+  const { method, literal } = substring;
+  return { literals, source, compiled: toPattern((text) => text[method](literal), literal) };
+}
+
+const toPattern = (test: Pattern['test'], literal: string): Pattern => ({
+  maxBytes: Infinity,
+  test,
+  requiredSubstring: encodeLiteral(literal),
+});
+
+/** A literal with `.*` after it, before it, or both. */
+interface SubstringPattern {
+  readonly method: 'startsWith' | 'endsWith' | 'includes';
+  readonly literal: string;
+}
+
+/**
+ * Recognizes the most common patterns, which need no engine: compiling one takes longer than most searches spend
+ * matching. Returns null for any other, and for those that `compilePattern` may reject.
+ */
+export function parseSubstringPattern(source: string): SubstringPattern | null {
+  const mayBeRejected =
+    toNativePattern(source).length > limits.patternSizeMax || !source.isWellFormed() || /\\[^!-~]/.test(source);
+  if (mayBeRejected) return null;
+  const isOpenAtStart = source.startsWith('.*');
+  const rest = isOpenAtStart ? source.slice(2) : source;
+  const prefix = rest.endsWith('.*') ? parseLiteral(rest.slice(0, -2)) : null;
+  if (prefix !== null) return { method: isOpenAtStart ? 'includes' : 'startsWith', literal: prefix };
+  const suffix = isOpenAtStart ? parseLiteral(rest) : null;
+  return suffix === null ? null : { method: 'endsWith', literal: suffix };
 }
 
 /**
@@ -39,7 +71,7 @@ function parseLiterals(source: string): string[] | null {
 }
 
 /** Returns the only string that a pattern matches, or null unless it consists of plain and escaped characters. */
-export const parseLiteral = (source: string): string | null =>
+const parseLiteral = (source: string): string | null =>
   /^(?:[^\\.+*?()[\]{}^$|]|\\[^\w\s])*$/u.test(source) ? source.replaceAll(/\\(.)/gu, '$1') : null;
 
 export function matchesAnchoredPattern({ literals, compiled }: AnchoredPattern, text: string): boolean {

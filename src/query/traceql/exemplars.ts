@@ -115,27 +115,30 @@ async function findSpan(
 ): Promise<Omit<SeriesExemplar, 'series'> | null> {
   const measure = createSpanMeasurer(base.spans, base.metric);
   const found = new Map<string, Omit<SeriesExemplar, 'series'>>();
-  const request = { time: base.spans.kind === 'filter' ? time : withLookback(time), limit: maxTracesPerSearch };
-  const results = searchTraces(
-    narrowToGroup(base, labels),
-    request,
-    { ...view, isOnlyPage: true },
-    function* (traceId, sets) {
-      for (const [index, span] of sets.flatMap(({ spans }) => spans).entries()) {
-        if (index % spansPerYield === 0) yield;
-        const { startNs, slice } = span;
-        if (startNs < time.fromNs || startNs > time.toNs || isRecordScope(slice.scope)) continue;
-        const measurement = measure(createContext(slice, span));
-        // In a calculation, a metric without labels pairs with every series.
-        if (measurement === null || !['', toGroupKey(labels)].includes(toGroupKey(measurement.labels))) continue;
-        found.set(traceId, { traceId, startNs, value: measurement.value });
-        return;
-      }
-    },
-  );
-  for await (const { traceId } of results) {
-    const span = found.get(traceId);
-    if (span !== undefined) return span;
+  const addSpan: Parameters<typeof searchTraces>[3] = function* (traceId, sets) {
+    for (const [index, span] of sets.flatMap(({ spans }) => spans).entries()) {
+      if (index % spansPerYield === 0) yield;
+      const { startNs, slice } = span;
+      if (startNs < time.fromNs || startNs > time.toNs || isRecordScope(slice.scope)) continue;
+      const measurement = measure(createContext(slice, span));
+      // In a calculation, a metric without labels pairs with every series.
+      if (measurement === null || !['', toGroupKey(labels)].includes(toGroupKey(measurement.labels))) continue;
+      found.set(traceId, { traceId, startNs, value: measurement.value });
+      return;
+    }
+  };
+  const stage = narrowToGroup(base, labels);
+  const searchTime = base.spans.kind === 'filter' ? time : withLookback(time);
+  // The first trace nearly always has a span of the group, and a search with a higher limit reads several at once.
+  for (const limit of [1, maxTracesPerSearch]) {
+    let traceCount = 0;
+    const results = searchTraces(stage, { time: searchTime, limit }, { ...view, isOnlyPage: true }, addSpan);
+    for await (const { traceId } of results) {
+      const span = found.get(traceId);
+      if (span !== undefined) return span;
+      traceCount += 1;
+    }
+    if (traceCount === 0) break;
   }
   return null;
 }

@@ -16,7 +16,7 @@ import {
   textPrefix,
   yes,
 } from '../vector/vector-constants.ts';
-import { findAnchoredPatternSubstring, parseLiteral } from './anchored-pattern.ts';
+import { findAnchoredPatternSubstring, parseSubstringPattern } from './anchored-pattern.ts';
 import { compareScalars } from './arithmetic.ts';
 import { type AnchoredPattern, asFieldComparison, type CompareOperator, type Expression, type Scalar } from './ast.ts';
 import { findResidualExpression } from './translate.ts';
@@ -88,9 +88,9 @@ function describePattern(pattern: AnchoredPattern): PlainValueTest[] {
   const { literals, source } = pattern;
   if (literals !== null && literals.size <= maxListedLiterals)
     return Array.from(literals, (literal) => describeLiteral(textEquals, literal));
-  const startsAnywhere = source.startsWith('.*');
-  const literal = source.endsWith('.*') ? parseLiteral(source.slice(startsAnywhere ? 2 : 0, -2)) : null;
-  if (literal !== null) return [describeLiteral(startsAnywhere ? textContains : textPrefix, literal)];
+  const substring = parseSubstringPattern(source);
+  if (substring !== null && (substring.method !== 'endsWith' || substring.literal === ''))
+    return [describeLiteral(substring.method === 'includes' ? textContains : textPrefix, substring.literal)];
   const needle = findAnchoredPatternSubstring(pattern);
   return [{ text: textByHost, needle, isNeedleRequired: needle !== null }];
 }

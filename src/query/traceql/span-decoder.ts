@@ -1,7 +1,10 @@
 /** Decodes stored spans completely, for TraceQL conditions that have no native equivalent and for responses. */
-import { decodeResourceAndScope, decodeSpanMessage, type DecodedSpan } from '../../otlp/read-trace.ts';
+import { type AttributeValue, decodeAttributeValue, decodeResourceAndScope, decodeSpanMessage, type DecodedSpan } from '../../otlp/read-trace.ts';
+import { peekKeyLength } from '../../otlp/span-fields.ts';
+import { textTag } from '../../otlp/span-tags.ts';
 import { WireReader } from '../../otlp/wire.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
+import { decodeUtf8Range } from '../filter/string-predicates.ts';
 
 const decodedScopes = new WeakMap<BlockScope, ReturnType<typeof decodeResourceAndScope>>();
 
@@ -33,6 +36,18 @@ function decodeScopeCached(scope: BlockScope): ReturnType<typeof decodeResourceA
   let decoded = decodedScopes.get(scope);
   if (decoded === undefined) decodedScopes.set(scope, (decoded = decodeResourceAndScope(scope)));
   return decoded;
+}
+
+/** Like `decodeAttributeValue`, but several times faster for a string in the canonical encoding. */
+export function decodeStoredAttribute(bytes: Uint8Array, start = 0, end = bytes.length): AttributeValue {
+  const keyLength = peekKeyLength(bytes, start, end);
+  if (keyLength >= 0) {
+    // The key has a tag and one byte for its length, and the value's tag follows it.
+    const reader = new WireReader(bytes, start + keyLength + 3, end);
+    if (reader.readLength() > 0 && reader.readTag() === textTag && reader.readLength() === end - reader.offset)
+      return decodeUtf8Range(bytes, reader.offset, end);
+  }
+  return decodeAttributeValue(bytes, start, end);
 }
 
 /** Names, numbers and error messages are shorter than this. */

@@ -6,14 +6,15 @@
  * and not deleted. Other tags are *candidates*, which only a scan of the run's spans can confirm.
  */
 import { eventNameKey } from '../../otlp/constants.ts';
-import { decodeLatin1 } from '../../otlp/encoded-fields.ts';
-import { nameTag } from '../../otlp/span-tags.ts';
+import { decodeLatin1, readFieldValues } from '../../otlp/encoded-fields.ts';
+import { attributesTag, nameTag } from '../../otlp/span-tags.ts';
 import type { WaitingJob } from '../../platform/waiting-job.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { createBitSet, Dictionary } from '../../store/runs/run-dictionaries.ts';
 import { qualifyName } from '../../store/segments/name-column.ts';
 import { runColumns, toAttributeColumn, toDictionaryColumn, toTagColumn } from '../../store/segments/run-columns.ts';
 import { ScopeReducer } from '../aggregators/reduced-scope.ts';
+import { decodeServiceName } from '../filter/string-predicates.ts';
 import { isIndexUnusable, RunSession } from '../tasks/run-session.ts';
 import type { RunTask } from '../tasks/scan-protocol.ts';
 import { Kernel } from '../vector/kernel.ts';
@@ -21,8 +22,8 @@ import { ColumnUnavailableError } from '../vector/part.ts';
 import type { RunReader } from '../vector/run-batch.ts';
 import { Visibility } from '../visibility.ts';
 import { getEventOrLinkLevel, isTraceLevelField, type Scalar, type TraceqlField } from './ast.ts';
-import { createContext } from './evaluate.ts';
-import { listScopeKeys } from './field-projection.ts';
+import { createContext, toElements, toTraceqlValue } from './evaluate.ts';
+import { decodeStoredAttribute } from './span-decoder.ts';
 import { compileValueLister } from './tag-values-task.ts';
 
 export type TagSubject = { readonly kind: 'names' } | { readonly kind: 'values'; readonly field: TraceqlField };
@@ -65,21 +66,42 @@ function findSource(subject: TagSubject): TagSource | null {
   const { field } = subject;
   if (isTraceLevelField(field) || getEventOrLinkLevel(field) === 'link') return null;
   const listValues = compileValueLister(field);
-  const reducer = new ScopeReducer(listScopeKeys([field]));
-  const readItem = (item: Buffer): Scalar[] =>
-    listValues(createContext({ scope: emptyScope, bytes: item, start: 0, end: item.length }));
-  const readScope = (scope: BlockScope): Scalar[] =>
-    listValues(createContext({ scope: reducer.reduce(scope).scope, bytes: noBytes, start: 0, end: 0 }));
+  const evaluate = (scope: BlockScope, bytes: Uint8Array): Scalar[] =>
+    listValues(createContext({ scope, bytes, start: 0, end: bytes.length }));
+  const readItem = (item: Buffer): Scalar[] => evaluate(emptyScope, item);
+  const inScope: TagSource = { ...base, readScope: ({ scopeBytes }) => evaluate({ ...emptyScope, scopeBytes }, noBytes) };
   if (field.kind === 'intrinsic') {
     if (field.name === 'name') return { ...base, column: toTagColumn(nameTag), readItem };
     if (field.name === 'event:name') return { ...base, column: toAttributeColumn(Buffer.from(eventNameKey)), readItem };
-    return field.name.startsWith('instrumentation:') ? { ...base, readScope } : null;
+    return field.name.startsWith('instrumentation:') ? inScope : null;
   }
   const { level, name } = field;
-  if (level === 'resource' || level === 'instrumentation') return { ...base, readScope };
-  const requiredName = qualifyName(level === 'event' ? 'event' : 'span', name);
-  const inColumn = { ...base, column: toAttributeColumn(Buffer.from(name)), readItem, requiredName };
-  return level === '' ? { ...inColumn, readScope, overridesScope: true } : inColumn;
+  const column = toAttributeColumn(Buffer.from(name));
+  const reducer = new ScopeReducer([name]);
+  const readResource = ({ resourceBytes }: BlockScope): readonly Scalar[] =>
+    decodeLastValue(reducer.selectResourceAttributes(resourceBytes));
+  switch (level) {
+    case 'instrumentation':
+      return inScope;
+    case 'resource':
+      return { ...base, readScope: name === 'service.name' ? (scope) => [decodeServiceName(scope)] : readResource };
+    case 'event':
+      return { ...base, column, readItem, requiredName: qualifyName('event', name) };
+    default:
+      return {
+        readScope: level === '' ? readResource : base.readScope,
+        column,
+        readItem: (item) => decodeLastValue(readFieldValues(item, attributesTag)),
+        requiredName: qualifyName('span', name),
+        overridesScope: level === '',
+      };
+  }
+}
+
+/** Takes the KeyValue messages of one key, of which the last wins. This is much faster than decoding their span. */
+function decodeLastValue(attributes: readonly Uint8Array[]): readonly Scalar[] {
+  const attribute = attributes.at(-1);
+  return attribute === undefined ? [] : toElements(toTraceqlValue(decodeStoredAttribute(attribute)));
 }
 
 export const hasDictionary = (subject: TagSubject): boolean => findSource(subject) !== null;
