@@ -135,7 +135,9 @@ export async function tagListingRoutes(
       type: isKeyword ? 'keyword' : (typeNames[typeof value] as string),
       value: formatScalar(value),
     }));
-    const tagValues = typedValues.toSorted((a, b) => compareStrings(a.value, b.value) || compareStrings(a.type, b.type));
+    const tagValues = typedValues.toSorted(
+      (a, b) => compareStrings(a.value, b.value) || compareStrings(a.type, b.type),
+    );
     return { tagValues, metrics: {} };
   });
   addTagValuesRoute<RawParameters>(server, '/api/search/tag', async (tag, request, reply) => {

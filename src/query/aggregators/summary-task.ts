@@ -18,7 +18,7 @@ import type { Doubles, Vector } from '../vector/operators.ts';
 import { PlainForm } from '../vector/part-classes.ts';
 import { Fields, type Part } from '../vector/part.ts';
 import { ignoreScopes, type PartScopes, ScopeClassifier } from '../vector/scope-classifier.ts';
-import { putValueTest } from '../vector/value-test.ts';
+import { testPlainValues } from '../vector/value-test.ts';
 import {
   bitwiseOr,
   minimum,
@@ -27,7 +27,6 @@ import {
   numberNever,
   rejected,
   textNever,
-  unresolved,
   yes,
 } from '../vector/vector-constants.ts';
 import {
@@ -165,11 +164,7 @@ class AmountReader {
     const { address, count } = classes;
     const form = this.#form.put(kernel);
     const verdicts = op.createVector(yes, count);
-    for (const test of this.#tests) {
-      const results = op.createVector(unresolved, count);
-      op.testValues(address, results, form, putValueTest(kernel, test));
-      op.combine(verdicts, results, count, minimum);
-    }
+    for (const test of this.#tests) op.combine(verdicts, testPlainValues(kernel, classes, form, test), count, minimum);
     if (op.countEqual(verdicts, count, yes) === 0) return null;
     const classMask = op.choose(verdicts, count, yes, 0, rejected);
     const extracted = op.combine(classes.expand(classMask), mask, slotCount, bitwiseOr);

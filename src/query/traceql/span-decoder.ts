@@ -1,5 +1,11 @@
 /** Decodes stored spans completely, for TraceQL conditions that have no native equivalent and for responses. */
-import { type AttributeValue, decodeAttributeValue, decodeResourceAndScope, decodeSpanMessage, type DecodedSpan } from '../../otlp/read-trace.ts';
+import {
+  type AttributeValue,
+  decodeAttributeValue,
+  decodeResourceAndScope,
+  decodeSpanMessage,
+  type DecodedSpan,
+} from '../../otlp/read-trace.ts';
 import { peekKeyLength } from '../../otlp/span-fields.ts';
 import { textTag } from '../../otlp/span-tags.ts';
 import { WireReader } from '../../otlp/wire.ts';

@@ -17,7 +17,6 @@ import { ScopeReducer } from '../aggregators/reduced-scope.ts';
 import { decodeServiceName } from '../filter/string-predicates.ts';
 import { isIndexUnusable, RunSession } from '../tasks/run-session.ts';
 import type { RunTask } from '../tasks/scan-protocol.ts';
-import { Kernel } from '../vector/kernel.ts';
 import { ColumnUnavailableError } from '../vector/part.ts';
 import type { RunReader } from '../vector/run-batch.ts';
 import { Visibility } from '../visibility.ts';
@@ -69,7 +68,10 @@ function findSource(subject: TagSubject): TagSource | null {
   const evaluate = (scope: BlockScope, bytes: Uint8Array): Scalar[] =>
     listValues(createContext({ scope, bytes, start: 0, end: bytes.length }));
   const readItem = (item: Buffer): Scalar[] => evaluate(emptyScope, item);
-  const inScope: TagSource = { ...base, readScope: ({ scopeBytes }) => evaluate({ ...emptyScope, scopeBytes }, noBytes) };
+  const inScope: TagSource = {
+    ...base,
+    readScope: ({ scopeBytes }) => evaluate({ ...emptyScope, scopeBytes }, noBytes),
+  };
   if (field.kind === 'intrinsic') {
     if (field.name === 'name') return { ...base, column: toTagColumn(nameTag), readItem };
     if (field.name === 'event:name') return { ...base, column: toAttributeColumn(Buffer.from(eventNameKey)), readItem };
@@ -127,11 +129,11 @@ class DictionaryReader {
   }
 
   /** Returns the run's candidates. `isWhole` means that only visibility can exclude a span of the run. */
-  *read(kernel: Kernel, run: RunReader, isWhole: boolean): WaitingJob<Set<TagHolder>> {
+  *read(run: RunReader, isWhole: boolean): WaitingJob<Set<TagHolder>> {
     const scopes = yield* run.readScopes();
     const { parts, uncoveredEntries } = run.directory.layout;
     if (uncoveredEntries.length > 0) throw new ColumnUnavailableError();
-    const dictionary = yield* this.#findDictionary(kernel, run);
+    const dictionary = yield* this.#findDictionary(run);
     const areScopesProven = isWhole && !(this.#source.overridesScope && dictionary !== null);
     const candidates = new Set<TagHolder>();
     const provenParts: number[] = [];
@@ -182,12 +184,12 @@ class DictionaryReader {
   }
 
   /** Returns null if the spans of the run have no tags. */
-  *#findDictionary(kernel: Kernel, run: RunReader): WaitingJob<Dictionary | null> {
+  *#findDictionary(run: RunReader): WaitingJob<Dictionary | null> {
     const { column, requiredName } = this.#source;
     if (column === null) return null;
-    const dictionary = yield* readDictionary(kernel, run, column);
+    const dictionary = yield* readDictionary(run, column);
     if (dictionary !== null) return dictionary;
-    const names = requiredName === null ? null : yield* readDictionary(kernel, run, runColumns.nameSets);
+    const names = requiredName === null ? null : yield* readDictionary(run, runColumns.nameSets);
     const { parts } = run.directory.layout;
     const items = names?.listItems(createBitSet(parts.keys(), parts.length));
     if (items?.includes(decodeLatin1(Buffer.from(requiredName ?? ''))) !== false) throw new ColumnUnavailableError();
@@ -195,42 +197,35 @@ class DictionaryReader {
   }
 }
 
-/** The result is valid until the kernel's next allocation. */
-function* readDictionary(kernel: Kernel, run: RunReader, column: string): WaitingJob<Dictionary | null> {
-  const dictionaryColumn = toDictionaryColumn(column);
-  if (run.directory.listSections(dictionaryColumn) === null) return null;
-  const section = yield* run.readSection(kernel, dictionaryColumn, 0);
-  const partCount = run.directory.layout.parts.length;
-  return section && new Dictionary(kernel.bytes.subarray(section.start, section.end), partCount);
+function* readDictionary(run: RunReader, column: string): WaitingJob<Dictionary | null> {
+  const raw = yield* run.readRunSection(toDictionaryColumn(column));
+  return raw && new Dictionary(raw, run.directory.layout.parts.length);
 }
 
 export const tagDictionaryTask: RunTask<DictionaryParams, DictionaryTags> = {
   name: 'tag-dictionaries',
-  run: (input, context) =>
-    Kernel.lend(function* (kernel) {
-      const { spec, runs, params, tombstoneIndex } = input;
-      const session = new RunSession(input, context);
-      const source = findSource(params.subject) as TagSource;
-      const reader = new DictionaryReader(source, Visibility.fromPortable(spec.visibility));
-      yield* session.readLayouts();
-      const holdersByRun: (Set<TagHolder> | null)[] = runs.map(() => null);
-      const mark = kernel.op.markScratch();
-      for (const [position, run] of session.batch.runs.entries()) {
-        if (run.state === 'unusable' || reader.tags.size >= params.limit) continue;
-        const hasNoDeletions = tombstoneIndex === null || runs[position]?.isPurged === true;
-        const isWhole = hasNoDeletions && params.areInRange[position] === true;
-        try {
-          holdersByRun[position] = yield* reader.read(kernel, run, isWhole);
-        } catch (error) {
-          if (!isIndexUnusable(error)) throw error;
-        }
-        run.close('done');
-        kernel.op.releaseScratch(mark);
+  *run(input, context) {
+    const { spec, runs, params, tombstoneIndex } = input;
+    const session = new RunSession(input, context);
+    const source = findSource(params.subject) as TagSource;
+    const reader = new DictionaryReader(source, Visibility.fromPortable(spec.visibility));
+    yield* session.readLayouts();
+    const holdersByRun: (Set<TagHolder> | null)[] = runs.map(() => null);
+    for (const [position, run] of session.batch.runs.entries()) {
+      if (run.state === 'unusable' || reader.tags.size >= params.limit) continue;
+      const hasNoDeletions = tombstoneIndex === null || runs[position]?.isPurged === true;
+      const isWhole = hasNoDeletions && params.areInRange[position] === true;
+      try {
+        holdersByRun[position] = yield* reader.read(run, isWhole);
+      } catch (error) {
+        if (!isIndexUnusable(error)) throw error;
       }
-      const { tags, spanCount } = reader;
-      const listCandidates = (holders: Set<TagHolder>): Scalar[] => [
-        ...new Set(holders.values().flatMap((holder) => (holder.isListed ? [] : holder.tags))).difference(tags),
-      ];
-      return { tags, candidates: holdersByRun.map((holders) => holders && listCandidates(holders)), spanCount };
-    }),
+      run.close('done');
+    }
+    const { tags, spanCount } = reader;
+    const listCandidates = (holders: Set<TagHolder>): Scalar[] => [
+      ...new Set(holders.values().flatMap((holder) => (holder.isListed ? [] : holder.tags))).difference(tags),
+    ];
+    return { tags, candidates: holdersByRun.map((holders) => holders && listCandidates(holders)), spanCount };
+  },
 };

@@ -11,11 +11,12 @@
  * segments/stored-classes.ts) after a list of the part's names. The value of a class has positions in that list.
  */
 import { KiB } from '../../common/units.ts';
+import { decodeLatin1 } from '../../otlp/encoded-fields.ts';
 import { nameTag } from '../../otlp/span-tags.ts';
 import { getScope } from '../blocks/scope-table.ts';
 import { ByteKeys } from '../byte-keys.ts';
 import { buildNameColumn, listScopeNames, NameSets } from '../segments/name-column.ts';
-import { runColumns, toAttributeColumn, toDictionaryColumn, toTagColumn } from '../segments/run-columns.ts';
+import { findColumnKey, runColumns, toDictionaryColumn, toTagColumn } from '../segments/run-columns.ts';
 import { ClassEncoder } from '../segments/stored-classes.ts';
 import { ByteWriter, VarintReader } from '../varint.ts';
 import { assertFullyRead, type Section } from './run-format.ts';
@@ -30,9 +31,7 @@ type Job<Result> = Generator<void, Result, void>;
 const maxItemBytesPerSpan = 1 / 2;
 const minItemBudgetBytes = 16 * KiB;
 
-const attributeColumnPrefix = toAttributeColumn(new Uint8Array(0));
-const isListedColumn = (column: string): boolean =>
-  column.startsWith(attributeColumnPrefix) || column === toTagColumn(nameTag);
+const isListedColumn = (column: string): boolean => findColumnKey(column) !== null || column === toTagColumn(nameTag);
 
 const getBitSetBytes = (partCount: number): number => Math.ceil(partCount / 8);
 
@@ -70,12 +69,10 @@ export class Dictionary {
   readonly #bitSets: Uint8Array;
 
   /** Throws `CorruptionError`. It retains the bytes. */
-  constructor(raw: Buffer, partCount: number) {
+  constructor(raw: Uint8Array, partCount: number) {
     const reader = new VarintReader(raw);
     this.#lengths = reader.readUint32Array(reader.readVarint());
-    const start = reader.offset;
-    reader.readBytes(this.#lengths.reduce((sum, length) => sum + length, 0));
-    this.#items = raw.toString('latin1', start, reader.offset);
+    this.#items = decodeLatin1(reader.readBytes(this.#lengths.reduce((sum, length) => sum + length, 0)));
     this.#bitSets = reader.readBytes(this.#lengths.length * getBitSetBytes(partCount));
     assertFullyRead(reader);
   }

@@ -20,7 +20,10 @@ test('a pattern matches the same strings as with the engine, and they contain it
     const matches = texts.filter((text) => matchesAnchoredPattern(pattern, text));
     expect(matches, source).toEqual(texts.filter((text) => engine.test(text)));
     const substring = findAnchoredPatternSubstring(pattern) ?? '';
-    expect(matches.filter((text) => !Buffer.from(text).includes(substring)), source).toEqual([]);
+    expect(
+      matches.filter((text) => !Buffer.from(text).includes(substring)),
+      source,
+    ).toEqual([]);
   }
 });
 
