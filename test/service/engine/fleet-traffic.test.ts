@@ -2,6 +2,7 @@
 import { beforeAll, expect, test } from 'vitest';
 import { generateFleetExports } from '../../../bench/fleet/fleet-exports.ts';
 import { type FleetSpan, FleetTraffic } from '../../../bench/fleet/fleet-traffic.ts';
+import { searchUnpaged } from '../../../src/api/query/unpaged-search.ts';
 import { parseMeasure } from '../../../src/common/measures.ts';
 import { hourMs, nsPerUs } from '../../../src/common/units.ts';
 import { parseGroupKey } from '../../../src/query/language/group-key.ts';
@@ -97,7 +98,7 @@ test.each(conditions.map(([query, matches], number) => ({ number, query, matches
 );
 
 test('pages of a search return every trace once, and a search for one trace reads only its packs', async () => {
-  const readPage = (query: string, limit: number, after: SearchPage['next']) =>
+  const readPage = (query: string, limit: number, after: string | null) =>
     countPackReads(
       node.runningStore.searches.readPage({ query: parseQuery(query), time, limit, timeBudgetMs: Infinity, after }, 'stale'),
     );
@@ -106,11 +107,11 @@ test('pages of a search return every trace once, and a search for one trace read
   expect(single.packReads).toBeOneOf([1, 2]);
 
   const found: string[] = [];
-  let after: SearchPage['next'] = null;
+  let after: string | null = null;
   do {
     const { result } = await readPage('kind:server', 150, after);
     found.push(...result.traces.map(({ traceId }) => traceId));
-    after = result.next;
+    after = result.end.next;
   } while (after !== null);
   const expected = new Set(spans.filter(({ kind }) => kind === 'server').map(({ traceId }) => traceId));
   expect(found.toSorted()).toEqual([...expected].toSorted());
