@@ -42,7 +42,7 @@ export function getPackingStatus({ id, runningStore }: ClusterNode): PackingStat
   return packingStatus;
 }
 
-/** Returns the keys and records of the packs on a node's disk, without their scan indexes. */
+/** Returns the keys and records of the packs on a node's disk, without their indexes. */
 export const listStoredPacks = ({ disk }: ClusterNode): (readonly [Uint8Array, Uint8Array])[] =>
   disk.entries(packStoreName).filter(([key]) => parsePackKey(key) !== null);
 

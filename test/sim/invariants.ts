@@ -144,7 +144,7 @@ export const invariants = {
 
   // Deletion
   Y1: 'Once the deletion of a trace is acknowledged, no linearizable read returns or counts the trace, nor does any read on a node that was connected. This holds even if clients resend the trace.',
-  Y2: 'Once a node reports that it has purged a deletion, none of its files has a span of the deleted traces. This includes the unpacked contents of packs that are unlisted, or deleted but not compacted, and their scan indexes.',
+  Y2: 'Once a node reports that it has purged a deletion, none of its files has a span of the deleted traces. This includes the unpacked contents of packs that are unlisted, or deleted but not compacted, and their run indexes.',
   Y3: 'A trim references the latest `erase` entry that it removes, or a later one, so a node that starts from the base finds all deletions.',
   Y4: "A deletion applies to one tenant. Another tenant's trace with the same ID stays readable, and its new spans are accepted.",
   Y5: 'Once a node reports that it has purged a deletion, no pack in its segment cache has a span of the deleted traces.',

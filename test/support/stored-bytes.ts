@@ -28,7 +28,7 @@ function* decompressFrames(bytes: Buffer): Generator<Buffer, void, void> {
 
 /**
  * Rebuilds the payloads of a pack's entries. Searching the pack itself would miss hex values, which it stores as bytes.
- * A part of a scan index has a seeded checksum, and is skipped: it holds values in their original form.
+ * A chunk of an index has a seeded checksum, and is skipped: it holds values in their original form.
  */
 function unpackPayloads(record: Buffer): Buffer[] {
   if (record.readUInt32BE() !== crc32(record.subarray(4))) return [];

@@ -65,12 +65,7 @@ export function compileRunValueTest(
 function testClasses(kernel: Kernel, classes: PartClasses<null>, { form, tests }: ColumnTest): Vector {
   const verdicts = kernel.op.createVector(no, classes.count);
   for (const test of tests)
-    kernel.op.combine(
-      verdicts,
-      testPlainValues(kernel, classes, form.put(kernel), test),
-      classes.count,
-      maximum,
-    );
+    kernel.op.combine(verdicts, testPlainValues(kernel, classes, form.put(kernel), test), classes.count, maximum);
   return verdicts;
 }
 

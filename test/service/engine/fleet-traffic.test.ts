@@ -38,7 +38,9 @@ beforeAll(async () => {
   // A shutdown closes the last window, whose entries can then be packed.
   await cluster.restart(node);
   const { packs } = cluster.getRaftNode(node).context;
-  await cluster.runUntilDone(() => packs.runs.listGaps().every(({ first }) => first === 0 || first > bodies.length + 1));
+  await cluster.runUntilDone(() =>
+    packs.runs.listGaps().every(({ first }) => first === 0 || first > bodies.length + 1),
+  );
   await cluster.runFor(30_000);
 });
 
@@ -50,7 +52,9 @@ async function countPackReads<Result>(read: Promise<Result>): Promise<{ result: 
 }
 
 const getText = (span: FleetSpan, key: string): string => String(span.attributes[key] ?? '');
-const example = spans.findLast((span) => span.kind === 'server' && span.parentSpanId !== null) as FleetSpan;
+const example = spans
+  .slice(0, spans.length / 2)
+  .findLast((span) => span.kind === 'server' && span.parentSpanId !== null) as FleetSpan;
 const requestId = getText(example, 'request.id');
 const hasText = ({ name, attributes, exception }: FleetSpan, text: string): boolean =>
   [name, ...Object.entries(attributes).flat(), ...Object.values(exception ?? {})].some(
@@ -100,7 +104,10 @@ test.each(conditions.map(([query, matches], number) => ({ number, query, matches
 test('pages of a search return every trace once, and a search for one trace reads only its packs', async () => {
   const readPage = (query: string, limit: number, after: string | null) =>
     countPackReads(
-      node.runningStore.searches.readPage({ query: parseQuery(query), time, limit, timeBudgetMs: Infinity, after }, 'stale'),
+      node.runningStore.searches.readPage(
+        { query: parseQuery(query), time, limit, timeBudgetMs: Infinity, after },
+        'stale',
+      ),
     );
   const single = await readPage(`text:${requestId}`, 20, null);
   expect(single.result.traces.map(({ traceId }) => traceId)).toEqual([example.traceId]);

@@ -29,7 +29,11 @@ const attributeValues: Readonly<Record<string, readonly PlainValue[]>> = {
 /** Values as varied as in a fleet's traffic. Packs store the first two kinds as binary. */
 const variedValues: Readonly<Record<string, (random: SeededRandom) => PlainValue>> = {
   'request.id': (random) => random.bytes(6).toString('hex'),
-  'session.id': (random) => random.bytes(16).toString('hex').replace(/(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-'),
+  'session.id': (random) =>
+    random
+      .bytes(16)
+      .toString('hex')
+      .replace(/(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-'),
   'url.path': (random) => `/v1/${random.pick(['carts', 'coupons', 'café'])}/${random.below(1e6)}/items`,
   'db.query.text': (random) => `SELECT id FROM t${random.below(9)} WHERE "id" = $1${random.pick(['', ' FOR UPDATE'])}`,
   'body.size': (random) => random.below(200_000),

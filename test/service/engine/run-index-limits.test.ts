@@ -86,7 +86,9 @@ test.each([
   await cluster.settle();
   await cluster.runUntilDone(() => getPendingCount() === 0);
   const countBlocks = (run: IndexedRun): number =>
-    getPacks().runs.listPacks(run).filter(({ entryBytes }) => entryBytes > 500).length;
+    getPacks()
+      .runs.listPacks(run)
+      .filter(({ entryBytes }) => entryBytes > 500).length;
   expect(Math.max(...listRuns().map(countBlocks))).toBe(sizes.longestRun);
 });
 
@@ -99,10 +101,15 @@ test('a purge erases the scan index that an earlier release stored beside a pack
   await send(listNumbers(20));
   const prefix = packKey(getPacks().catalog.find(secretEntry) as PackInfo);
   const value = Buffer.from('part of a scan index');
-  store.apply(listNumbers(16).map((part) => ({ key: toByteKey(Uint8Array.of(...prefix, part)), value })), true);
+  store.apply(
+    listNumbers(16).map((part) => ({ key: toByteKey(Uint8Array.of(...prefix, part)), value })),
+    true,
+  );
   const countParts = (): number =>
-    [...store.contents.all().map((key) => store.contents.get(key)), ...(store.obsoleteValues ?? []).map((old) => old.value)]
-      .filter((stored) => stored !== undefined && value.equals(stored)).length;
+    [
+      ...store.contents.all().map((key) => store.contents.get(key)),
+      ...(store.obsoleteValues ?? []).map((old) => old.value),
+    ].filter((stored) => stored !== undefined && value.equals(stored)).length;
   expect(countParts()).toBe(16);
   const deletion = await cluster.deleteTraces(node, [toTraceId(100)]);
   await cluster.runUntilDone(() => cluster.isPurged(node, deletion));
