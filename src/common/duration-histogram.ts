@@ -16,21 +16,43 @@ export class HistogramAccumulator implements DurationHistogram {
   readonly counts: number[] = [];
 
   /**
-   * Merges the two sorted bucket lists in one pass. The pass starts with a binary search, because the input is often a
-   * single duration.
+   * Merges the two sorted bucket lists. The first pass adds to the existing buckets, and starts with a binary search,
+   * because the input is often a single duration.
    */
   add({ longestNs, buckets, counts }: DurationHistogram): void {
     this.longestNs = Math.max(this.longestNs, longestNs);
     let position = this.#lowerBound(buckets[0] ?? 0);
+    let newBucketCount = 0;
     for (let index = 0; index < buckets.length; index += 1) {
       const bucket = buckets[index] as number;
       while (position < this.buckets.length && (this.buckets[position] as number) < bucket) position += 1;
-      if (this.buckets[position] === bucket)
+      if (position < this.buckets.length && this.buckets[position] === bucket)
         this.counts[position] = (this.counts[position] as number) + (counts[index] as number);
-      else {
-        this.buckets.splice(position, 0, bucket);
-        this.counts.splice(position, 0, counts[index] as number);
+      else newBucketCount += 1;
+    }
+    if (newBucketCount > 0) this.#insertNewBuckets(buckets, counts, newBucketCount);
+  }
+
+  /** Merges from the end, so that each existing bucket moves only once. */
+  #insertNewBuckets(addedBuckets: ArrayLike<number>, addedCounts: ArrayLike<number>, newBucketCount: number): void {
+    const { buckets, counts } = this;
+    let source = buckets.length - 1;
+    for (let i = 0; i < newBucketCount; i += 1) {
+      buckets.push(0);
+      counts.push(0);
+    }
+    for (let index = addedBuckets.length - 1, target = buckets.length - 1; target > source; target -= 1) {
+      const addedBucket = addedBuckets[index] as number;
+      const ownBucket = source < 0 ? -1 : (buckets[source] as number);
+      if (ownBucket >= addedBucket) {
+        buckets[target] = ownBucket;
+        counts[target] = counts[source] as number;
+        source -= 1;
+      } else {
+        buckets[target] = addedBucket;
+        counts[target] = addedCounts[index] as number;
       }
+      if (ownBucket <= addedBucket) index -= 1;
     }
   }
 

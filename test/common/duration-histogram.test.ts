@@ -63,3 +63,15 @@ test('quantiles from power-of-two buckets are valid upper bounds', () => {
   ]);
   expect(fromPowerOfTwoBuckets([0, 0])).toBeNull();
 });
+
+test('merging histograms equals counting all their durations', async () => {
+  await fc.assert(
+    fc.property(fc.array(fc.array(fc.nat(5_000), { maxLength: 30 }), { maxLength: 5 }), (lists) => {
+      const durationsByBucket = [...Map.groupBy(lists.flat(), toFineBucket)].toSorted(([a], [b]) => a - b);
+      expect(mergeDurations(lists.map(createHistogram))).toMatchObject({
+        buckets: durationsByBucket.map(([bucket]) => bucket),
+        counts: durationsByBucket.map(([, { length }]) => length),
+      });
+    }),
+  );
+});

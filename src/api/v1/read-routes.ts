@@ -71,7 +71,7 @@ const attributeValuesQuery = {
   ...timeRange,
 };
 const namesOnly = booleanField(
-  'Omit the durations, and allow the counts to include resent spans. With a single step, this lists the series without reading rollups. Gateways use it to list services and operations.',
+  'Return the series without durations, and with counts that serve only to order them. With a single step, that is much faster. Gateways use it to list services and operations.',
 );
 
 const serviceRatesQuery = {

@@ -11,7 +11,7 @@ import type { RollupCounts } from './window-rollups.ts';
 
 // The approximate memory usage, apart from the labels.
 const fixedBytes = 500;
-const bytesPerService = 80;
+const bytesPerService = 130;
 const bytesPerSeries = 12;
 const bytesPerOutlier = 56;
 /** A row is an outlier if its minute is further than this from the median. */
@@ -22,7 +22,11 @@ interface SeriesRange {
   readonly end: number;
 }
 
-export interface OutlierRow {
+interface ServiceTotal extends Pick<RollupLabels, 'tenant' | 'service'> {
+  spanCount: number;
+}
+
+interface OutlierRow {
   readonly labels: RollupLabels;
   readonly minute: number;
   readonly spanCount: number;
@@ -35,6 +39,8 @@ export class SeriesTotals {
   readonly labels: readonly RollupLabels[];
   /** Per series. The counts include duplicates. */
   readonly spanCounts: Uint32Array;
+  /** The sums of those series. */
+  readonly services: readonly Readonly<ServiceTotal>[];
   /** Whether the catch-all series has spans. */
   readonly hasUnlabeled: boolean;
   /** The bounds of the minutes of the regular rows, or null if there are none. */
@@ -69,13 +75,21 @@ export class SeriesTotals {
     const labeledIds: number[] = [];
     for (let id = 1; id < labels.length; id += 1) if (countsBySeries[id] !== 0) labeledIds.push(id);
     const orderedIds: number[] = [];
+    const services: ServiceTotal[] = [];
     for (const [service, ids] of Map.groupBy(labeledIds, (id) => getLabels(id).service)) {
       this.#rangesByService.set(service, { start: orderedIds.length, end: orderedIds.length + ids.length });
-      for (const id of ids) orderedIds.push(id);
+      const totalsByTenant = new Map<RollupLabels['tenant'], ServiceTotal>();
+      for (const id of ids) {
+        orderedIds.push(id);
+        const { tenant } = getLabels(id);
+        totalsByTenant.getOrInsert(tenant, { tenant, service, spanCount: 0 }).spanCount += countsBySeries[id] as number;
+      }
+      for (const total of totalsByTenant.values()) services.push(total);
     }
+    this.services = services;
     this.labels = orderedIds.map(getLabels);
     this.spanCounts = new Uint32Array(orderedIds.map((id) => countsBySeries[id] as number));
-    const seriesBytes = bytesPerService * this.#rangesByService.size + bytesPerSeries * orderedIds.length;
+    const seriesBytes = bytesPerService * services.length + bytesPerSeries * orderedIds.length;
     this.memoryBytes = fixedBytes + seriesBytes + bytesPerOutlier * outliers.length + allocatedBytes;
   }
 
