@@ -186,14 +186,17 @@ export async function listSeries(
   if (steps.count !== 1) return countCalls(view, steps, grouping, 'count');
   const { visibility, executor } = view;
   const listsServices = grouping === serviceGrouping;
-  const collector = listsServices ? new ServiceCollector(visibility) : new GroupingCollector(visibility, steps, grouping);
+  const collector = listsServices
+    ? new ServiceCollector(visibility)
+    : new GroupingCollector(visibility, steps, grouping);
   const reader = new TotalsReader(collector, visibility, steps, grouping);
   const isHourAdded = new Map<HourlyRollups, boolean>();
   const remainingWindows: RollupWindow[] = [];
   for (const window of await view.rollupWindows(steps.time)) {
     if (collector.isFull) await executor.run(collector.flush());
     const { hour } = window;
-    if (hour !== null && !isHourAdded.has(hour)) isHourAdded.set(hour, reader.tryAdd(await hour.readTotals?.(), hourMs));
+    if (hour !== null && !isHourAdded.has(hour))
+      isHourAdded.set(hour, reader.tryAdd(await hour.readTotals?.(), hourMs));
     if (hour !== null && isHourAdded.get(hour) === true) continue;
     const totals = hour === null ? await window.readTotals?.() : (await window.readRollups())?.totals;
     if (!reader.tryAdd(totals, minuteMs)) remainingWindows.push({ ...window, hour: null });

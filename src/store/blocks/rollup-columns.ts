@@ -43,6 +43,12 @@ export type LabelColumns = Pick<
 
 export type DurationColumns = Pick<RollupColumns, 'longestUs' | 'bucketsEnd' | 'bucket' | 'counts'>;
 
+/** Everything but the durations. */
+export interface RollupCounts extends LabelColumns, Pick<RollupColumns, 'series' | 'minute'> {
+  /** Per row: the number of spans. */
+  readonly spanCounts: Uint32Array;
+}
+
 /** An exclusive upper bound on the minute of any span timestamp. */
 const minuteUpperBound = 2 ** 29;
 const twoPow32 = 2 ** 32;

@@ -6,8 +6,8 @@
  * *outliers*, are therefore kept apart with their minutes: one wrong clock must not make the totals useless.
  */
 import type { DecodedLabels } from '../blocks/label-pool.ts';
+import type { RollupCounts } from '../blocks/rollup-columns.ts';
 import type { RollupLabels } from '../blocks/rollups.ts';
-import type { RollupCounts } from './window-rollups.ts';
 
 // The approximate memory usage, apart from the labels.
 const fixedBytes = 500;

@@ -100,8 +100,16 @@ function createWindow(spans: readonly Partial<RollupSpan>[]): RollupWindow {
 }
 
 test('lists only the services and operations of the visible tenants', async () => {
-  const inTenant = (tenant: string, service: string) => ({ service: toStoredService({ tenant, service }), operation: tenant });
-  const window = createWindow([inTenant('a', 'shop'), inTenant('b', 'shop'), inTenant('b', 'shop'), inTenant('b', 'desk')]);
+  const inTenant = (tenant: string, service: string) => ({
+    service: toStoredService({ tenant, service }),
+    operation: tenant,
+  });
+  const window = createWindow([
+    inTenant('a', 'shop'),
+    inTenant('b', 'shop'),
+    inTenant('b', 'shop'),
+    inTenant('b', 'desk'),
+  ]);
   const list = async (visibility: Visibility, grouping: Grouping): Promise<string[]> => {
     const { series } = await listSeries(createTestView([window], undefined, visibility), allTime, grouping);
     return series.map(({ name, calls }) => `${name} ${calls.join()}`);

@@ -1,6 +1,5 @@
 /** The per-minute span counts in a node's index must always match a full scan of the exports. */
 import { describe, expect, test } from 'vitest';
-import type { KeyValueStore } from '../../../src/platform/key-value.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import type { Fingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { readIndexedBlock } from '../../../src/store/blocks/indexed-block.ts';
@@ -254,7 +253,7 @@ describe('a malformed part that is decoded only on first use', () => {
   const changeCounts = (record: Uint8Array, codec: Codec): Uint8Array => {
     // The span count of the last row comes last.
     const countsEnd = headerBytes + getUint32(record, 1);
-    const part = changeContents((bytes) => bytes.with(-1, (bytes.at(-1) as number) + 1))(
+    const part = changeContents((bytes) => bytes.with(bytes.length - 1, (bytes.at(-1) as number) + 1))(
       record.subarray(headerBytes, countsEnd),
       codec,
     );
@@ -282,7 +281,7 @@ describe('a malformed part that is decoded only on first use', () => {
     {
       name: 'an invalid histogram',
       key: rollupsKey(0),
-      change: changeDurations(changeContents((bytes) => bytes.with(-1, 0xff))),
+      change: changeDurations(changeContents((bytes) => bytes.with(bytes.length - 1, 0xff))),
       read: readDigest,
     },
     { name: 'a count that differs from its histogram', key: rollupsKey(0), change: changeCounts, read: readDigest },
