@@ -47,8 +47,9 @@ export async function findCandidateBlocks(
   for (const block of blocks) {
     const { index } = block;
     const boundNs = getStartUpperBound(block, occupiedTime, pruner.contents);
-    // The summary of a window in memory keeps growing after the view is opened.
-    if (boundNs !== null && index <= window.last && includes(index)) candidates.push({ window, index, boundNs });
+    // A summary also lists the blocks that have expired or been replicated, and those added since the view was opened.
+    const isInView = index >= window.first && index <= window.last;
+    if (boundNs !== null && isInView && includes(index)) candidates.push({ window, index, boundNs });
   }
   return candidates;
 }
