@@ -32,9 +32,13 @@ export class SearchJoin {
   readonly #query: JoinQuery;
   readonly #effort: SearchEffort;
 
-  static isWorthwhile({ matchCount, rejectedCount }: SearchEffort, { remote }: ReadView): boolean {
+  static areMatchesRare({ matchCount, rejectedCount }: SearchEffort): boolean {
+    return rejectedCount >= minRejectionsPerMatch * matchCount;
+  }
+
+  static isWorthwhile(effort: SearchEffort, { remote }: ReadView): boolean {
     const minCount = minRejectedTraces[remote === undefined ? 'local' : 'remote'];
-    return rejectedCount >= Math.max(minCount, minRejectionsPerMatch * matchCount);
+    return effort.rejectedCount >= minCount && SearchJoin.areMatchesRare(effort);
   }
 
   constructor(view: ReadView, query: JoinQuery, effort: SearchEffort) {
