@@ -30,6 +30,8 @@ interface ListOptions {
   readonly limit?: number;
 }
 
+const linkTarget = { traceId: toTraceId(0), spanId: toSpanId(0) };
+
 /** Trace n starts in minute n. Each has names and values of its own at every level, besides common ones. */
 function createTaggedSpan(trace: number): NaiveSpan {
   const own = (level: string) => toKeyValues({ [`${level}.${trace}`]: true, tag: `${level} ${trace}` });
@@ -38,9 +40,8 @@ function createTaggedSpan(trace: number): NaiveSpan {
     ...createSpan(trace, {}, trace),
     name: `pay ${trace}`,
     attributes: [...(trace % 4 === 0 ? [] : own('span')), ...toKeyValues({ trace, größe: trace / 2, tier: 'gold' })],
-    events: [{ timeUnixNano: '1', name: `retry ${trace}`, attributes: own('event') }],
-    links:
-      trace % 5 === 0 ? [{ traceId: toTraceId(0), spanId: toSpanId(0), attributes: toKeyValues({ why: trace }) }] : [],
+    events: [{ name: `retry ${trace}`, attributes: own('event') }],
+    links: trace % 5 === 0 ? [{ ...linkTarget, attributes: toKeyValues({ why: trace }) }] : [],
     resource: { attributes: [...toKeyValues({ 'service.name': service, zone: 'eu' }), ...own('resource')] },
     scope: { name: `library ${trace}`, attributes: own('scope') },
   };
@@ -232,7 +233,7 @@ describe('outside runs', () => {
     const store = await launchIndexed();
     const poll = vi.spyOn(RunIndexer.prototype, 'poll').mockReturnValue();
     onTestFinished(() => poll.mockRestore());
-    const events = [{ timeUnixNano: '1', name: 'retry', attributes: toKeyValues({ rare: 1 }) }];
+    const events = [{ name: 'retry', attributes: toKeyValues({ rare: 1 }) }];
     await store.write(encodeNaiveSpans([{ ...createSpan(100, { tier: 'tin' }, 50), events }]));
     for (const trace of listNumbers(24, 101))
       await store.write(encodeNaiveSpans([createSpan(trace, { tier: 'gold' }, 55)]));

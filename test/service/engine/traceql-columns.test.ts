@@ -8,12 +8,10 @@ import { MetricAggregator } from '../../../src/query/traceql/metric-aggregator.t
 import { type BaseMetric, listBaseMetrics, measureTraces, SpanMetric } from '../../../src/query/traceql/metrics.ts';
 import { parseTraceql } from '../../../src/query/traceql/parse.ts';
 import { SpanFields } from '../../../src/otlp/span-fields.ts';
-import type { NaiveSpan } from '../../query/naive-search.ts';
+import type { AnyValue, NaiveSpan } from '../../query/naive-search.ts';
 import { toKeyValues } from '../../support/json-logs.ts';
 import { encodeNaiveSpans, EngineCluster, packingNode } from './engine-cluster.ts';
 import { createSpan, lastHour, listNumbers } from './plain-spans.ts';
-
-type AnyValue = NonNullable<NaiveSpan['attributes']>[number]['value'];
 
 const stepNs = 20n * nsPerMinute;
 const grid = { firstNs: lastHour.fromNs + stepNs, stepNs, count: 3, afterNs: lastHour.fromNs };
@@ -21,7 +19,7 @@ const grid = { firstNs: lastHour.fromNs + stepNs, stepNs, count: 3, afterNs: las
 const strings = ['', 'a', 'ab', 'abc', 'b.c', 'xaby', 'a\nb', 'größe', 'a\uFFFD', '5', '5.0', 'true'];
 const integers = [-7n, 0n, 1n, 2n, 3n, 4n, 5n, 1_024n, 1_025n, 2n ** 31n - 1n, 2n ** 31n, 2n ** 40n];
 const doubles = [-0.5, 0.25, 1, 1.5, 2, 4.75, 5, 19.99];
-const finiteValues = [
+const finiteValues: AnyValue[] = [
   ...strings.map((stringValue) => ({ stringValue })),
   ...integers.map((value) => ({ intValue: String(value) })),
   ...doubles.map((doubleValue) => ({ doubleValue })),
@@ -29,7 +27,7 @@ const finiteValues = [
   { arrayValue: { values: [{ stringValue: 'ab' }, { intValue: '5' }] } },
   { kvlistValue: { values: toKeyValues({ v: 'ab' }) } },
   {},
-] as AnyValue[];
+];
 const extremeValues = [{ intValue: String(2n ** 53n + 1n) }, { doubleValue: 'NaN' }, { doubleValue: 'Infinity' }];
 
 /** Each value occurs on a span, on a span that overrides its resource, on a resource, on an event, and after another. */
@@ -43,7 +41,7 @@ function createSpans(values: readonly AnyValue[]): NaiveSpan[] {
       { attributes },
       { attributes, resource: createResource(toKeyValues({ v: 'ab' })) },
       { resource: createResource(attributes) },
-      { events: [{ timeUnixNano: '1', name: 'retry', attributes }] },
+      { events: [{ name: 'retry', attributes }] },
       { attributes: [...toKeyValues({ v: 5 }), ...attributes] },
     ];
   });
@@ -87,7 +85,7 @@ const tests = [
 ];
 
 test('a filter selects the spans for which its expression holds', async () => {
-  const spans = createSpans([...finiteValues, ...(extremeValues as AnyValue[])]);
+  const spans = createSpans([...finiteValues, ...extremeValues]);
   const { scanColumns } = await launch(spans, 12);
   const decoded = decodeTrace(encodeNaiveSpans(spans));
   const filters = [
