@@ -36,7 +36,7 @@ test('reports that a name does not exist only after a complete scan, and suggest
 
 test.each(['service', 'tool'] as const)('does not rule out a %s if the list of names has a gap', async (keyword) => {
   const gaps = [{ kind: 'cell-unreachable', cell: 'eu' }] as const;
-  const statistics = { computeCallRates: async () => ({ result: { series: [], summarisedFrom: null }, gaps }) };
+  const statistics = { listSeries: async () => ({ result: { series: [], summarisedFrom: null }, gaps }) };
   const reads = { ...createReads([], null, gaps), statistics } as unknown as TraceReadApi;
   expect(await explainUnknownName(reads, { keyword, text: 'refund' }, { lastMs: 60_000, nowMs: 60_000 })).toBeNull();
 });

@@ -38,10 +38,16 @@ const deleteTraces = (
     }),
   );
 
+/** Also checks that the list of services is based on the same spans. */
 async function countSpans({ scheduler }: StoreCluster, { runningStore }: ClusterNode): Promise<number> {
-  const rates = runningStore.statistics.computeCallRates('stale', createStepsBetween(0, 1e14, 1e14), serviceGrouping);
-  const { series } = (await scheduler.complete(rates)).result;
-  return series.flatMap(({ calls }) => calls).reduce((sum, calls) => sum + calls, 0);
+  const count = async (method: 'computeCallRates' | 'listSeries'): Promise<number> => {
+    const rates = runningStore.statistics[method]('stale', createStepsBetween(0, 1e14, 1e14), serviceGrouping);
+    const { series } = (await scheduler.complete(rates)).result;
+    return series.flatMap(({ calls }) => calls).reduce((sum, calls) => sum + calls, 0);
+  };
+  const spanCount = await count('computeCallRates');
+  expect(await count('listSeries')).toBe(spanCount);
+  return spanCount;
 }
 
 test('in mode ap, hides unreplicated spans as soon as the node learns that their trace was deleted', async () => {
