@@ -91,7 +91,7 @@ async function restartAs(node: LocalNode, program: string): Promise<void> {
   await startAs(node, program);
 }
 
-const fetchFormatLevel = async ({ http }: LocalNode): Promise<number> =>
+const fetchFormatLevel = async ({ http }: LocalNode): Promise<number | null> =>
   (await getJson<ApiResponse<'getClusterStatus'>>(`${http}/api/v1/cluster`)).formatLevel;
 
 const fetchRunIndexBytes = ({ http }: LocalNode): Promise<number> => fetchMetric(http, 'quorate_run_index_bytes');
