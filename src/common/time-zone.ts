@@ -57,6 +57,8 @@ export function getLocalTimeZone(): string {
 
 /** Returns how far the zone's clocks are ahead of UTC at an instant. */
 function getOffsetMs(timeZone: string, ms: number): number {
+  // The default zone needs no formatter, which each worker would have to create.
+  if (timeZone === 'UTC') return 0;
   const [, sign, hours = 0, minutes = 0, seconds = 0] =
     /GMT([+-])(\d\d):(\d\d)(?::(\d\d))?$/.exec(getFormatter(timeZone).format(ms)) ?? [];
   return (sign === '-' ? -1_000 : 1_000) * (3_600 * Number(hours) + 60 * Number(minutes) + Number(seconds));

@@ -10,9 +10,11 @@ export type RunQuery = <Result extends { readonly gaps: readonly Gap[] } | null>
   read: (reads: TraceReadApi) => Promise<Result>,
 ) => Promise<Result>;
 
+export type ExportText = string | Buffer;
+
 export interface ExportPart {
-  /** Whole lines. */
-  readonly data?: string;
+  /** Whole lines. A buffer has them in UTF-8. */
+  readonly data?: ExportText;
   readonly rows?: number;
   /** A lower bound on the rows of the whole export. */
   readonly minTotalRows?: number;

@@ -32,7 +32,7 @@ import { createDisconnectError, ndjsonContentType } from '../http/streaming.ts';
 import { markGaps } from '../query/gap-responses.ts';
 import { acceptsLines, runDespiteDeletions, superviseConnection } from '../query/long-query.ts';
 import { isBufferedExport } from './buffered-export.ts';
-import type { ExportPart, RunQuery } from './export-part.ts';
+import type { ExportPart, ExportText, RunQuery } from './export-part.ts';
 import { ExportSummary } from './export-summary.ts';
 
 export interface ExportFile {
@@ -60,12 +60,12 @@ export async function sendExport(
     await reauthorize(authorizer, reply.request);
     return runDespiteDeletions(reads, control, { read, getGaps: (result) => result?.gaps ?? [] });
   };
-  async function* listTexts(): AsyncGenerator<string> {
+  async function* listTexts(): AsyncGenerator<ExportText> {
     for await (const part of file.listParts(run)) {
       response.signal.throwIfAborted();
       if (file.format === 'xlsx') requireRoomInSheet(Math.max(part.minTotalRows ?? 0, summary.rows + (part.rows ?? 0)));
       summary.add(part);
-      if ((part.data ?? '') !== '') yield part.data as string;
+      if (part.data !== undefined && part.data.length > 0) yield part.data;
     }
   }
   // One timer covers all queries, each of which can be too short to report progress.
@@ -98,7 +98,7 @@ function requireRoomInSheet(rows: number): void {
 
 /** A spreadsheet that is not complete is still a valid file, whose last row is the marker. */
 async function* listSheetChunks(
-  texts: AsyncGenerator<string>,
+  texts: AsyncGenerator<ExportText>,
   { columns, scope }: ExportFile,
   summary: ExportSummary,
 ): AsyncGenerator<Uint8Array> {
@@ -108,8 +108,8 @@ async function* listSheetChunks(
   const failures: unknown[] = [];
   async function* listMarkedTexts(): AsyncGenerator<string> {
     try {
-      if (first.done !== true) yield first.value;
-      yield* texts;
+      if (first.done !== true) yield first.value.toString();
+      for await (const text of texts) yield text.toString();
     } catch (error) {
       failures.push(error);
     }
@@ -156,12 +156,12 @@ class ExportResponse {
   }
 
   /** Resolves once the client can take more. */
-  async write(chunk: string | Uint8Array): Promise<void> {
+  async write(chunk: ExportText | Uint8Array): Promise<void> {
     this.signal.throwIfAborted();
     this.#audit('interrupted');
     if (!this.#isNdjson) this.#send(chunk);
-    else
-      this.#sendPart(typeof chunk === 'string' ? { data: chunk } : { base64: Buffer.from(chunk).toString('base64') });
+    else if (this.#file.format === 'xlsx') this.#sendPart({ base64: Buffer.from(chunk).toString('base64') });
+    else this.#sendPart({ data: chunk.toString() });
     if (this.#stream.writableNeedDrain) await once(this.#stream, 'drain', { signal: this.signal });
   }
 

@@ -10,7 +10,6 @@ export const createOtlpEncoding = (traces: TraceCondition): SpanEncoding => ({
   encode(scope, bytes, { start, end }) {
     // The log records that a condition needed would become events of the imported span.
     const span = bytes.subarray(start, getJoinedRecords(bytes)?.[0]?.start ?? end);
-    const { buffer, byteOffset, length } = encodeResourceSpans(scope, [span]);
-    return { content: Buffer.from(buffer, byteOffset, length), rows: 1 };
+    return { content: encodeResourceSpans(scope, [span]), rows: 1, warnings: [], notes: [] };
   },
 });

@@ -16,8 +16,10 @@ import {
 } from '../values/group-values.ts';
 import { formatGroupKey, type GroupKey, selectKeyRecords } from '../language/group-key.ts';
 import type { SpanCondition } from '../language/query.ts';
+import type { ColumnSink } from '../scan/span-sink.ts';
 import { type SpanSlice, type SpanVisitor, visitEachSpan } from '../spans/span-slice.ts';
 import { findTraceRow } from '../tasks/trace-id-set.ts';
+import type { TimeRangeNs } from '../time/time-range.ts';
 import { decodeKeyValues } from '../vector/key-values.ts';
 import type { SharedRoots } from '../vector/trace-values.ts';
 
@@ -33,8 +35,10 @@ interface RootObserver {
   readonly onCaveat?: (caveat: string) => void;
   /** Called when `read` uses the root of another tenant. */
   readonly onForeignRoot?: () => void;
-  /** Replaces the reader of group values. Columns have only those, so the roots are then read whole. */
+  /** Replaces the reader of group values. Columns have only those, so the roots are then read one by one. */
   readonly createReader?: (key: GroupKey) => Pick<GroupValueReader, 'read'>;
+  /** Supplies those roots as partial spans. */
+  readonly createColumnSink?: (time: TimeRangeNs, addSpan: SpanVisitor) => ColumnSink;
 }
 
 interface RootSpan {

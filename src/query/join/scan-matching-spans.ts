@@ -167,7 +167,8 @@ async function findRoots(
   if (source === undefined) {
     const time = getRootTime(table, rows);
     const traces = { mode: 'only', traceIds: await view.executor.run(table.selectIds(rows)) } as const;
-    if ((await scanSpans({ ...selection, time, traces }, view, roots.addSpan)).searchedToNs !== null) return null;
+    const sink = { addSpan: roots.addSpan, columns: roots.observer.createColumnSink?.(time, roots.addSpan) };
+    if ((await scanSpans({ ...selection, time, traces }, view, sink)).searchedToNs !== null) return null;
   } else {
     const request = { ...selection, time: allTime, marginNs: rootMarginNs, table, rows: rows.slice() };
     for (const row of await visitRemoteSpans(request, view, source, roots.addSpan)) found.delete(row);

@@ -3,6 +3,8 @@
  * on columns. It takes the rows of the archive, the spans of whole traces, and the spans that columns cannot decide.
  */
 import { statusCode, traceIdBytes } from '../../otlp/constants.ts';
+import { bodyKey } from '../../otlp/logs/stored-record.ts';
+import { statusTag } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { createGroupValueReader, type KeyReader, type RootValueReader } from '../values/group-values.ts';
 import { getRootKey, type GroupKey, parseGroupKey } from '../language/group-key.ts';
@@ -10,9 +12,16 @@ import type { SpanCondition } from '../language/query.ts';
 import type { SpanVisitor } from '../spans/span-slice.ts';
 import { findGridStep } from '../time/step-grid.ts';
 import { fromPortableCondition } from '../tasks/portable-condition.ts';
-import { AmountPairing } from './amounts/amount-pairing.ts';
+import {
+  findConditionContents,
+  getKeyContents,
+  mergeSpanContents,
+  type SpanContents,
+} from '../vector/partial-spans.ts';
+import { AmountPairing, listMapInputs } from './amounts/amount-pairing.ts';
 import { AttributeNumberReader } from '../values/attribute-numbers.ts';
 import { createHashDescriber, toMapArrayCaveat } from './caveats.ts';
+import { listPlanKeys, type MeasurePlan } from './measure-plan.ts';
 import type { MeasureTable } from './measure-table.ts';
 
 interface MeasurerOptions {
@@ -24,6 +33,20 @@ interface MeasurerOptions {
 /** Returns null if the values of the key do not come from the attributes of the span's own scope. */
 export const createKeyDescriber = (key: GroupKey): ((scope: BlockScope) => string) | null =>
   'attribute' in key && getRootKey(key) === null ? createHashDescriber(key) : null;
+
+/** Returns what a `SpanMeasurer` reads from a span, or null if the condition needs whole spans. */
+export function findMeasuredContents(plan: MeasurePlan, condition: SpanCondition): SpanContents | null {
+  const tested = findConditionContents(condition);
+  if (tested === null) return null;
+  const attributeKeys = plan.numbers.flatMap(({ attributes }) => attributes ?? []);
+  // `MapArrayFinder` also searches the body of a log record.
+  if (listMapInputs(plan, condition).length > 0) attributeKeys.push(bodyKey);
+  return mergeSpanContents([
+    tested,
+    { attributeKeys, fieldTags: [statusTag] },
+    ...listPlanKeys(plan).map(getKeyContents),
+  ]);
+}
 
 export class SpanMeasurer {
   readonly #readKeys: readonly KeyReader['read'][];

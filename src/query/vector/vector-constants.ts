@@ -76,3 +76,12 @@ export const scoreSketch = 9;
 // In the offsets of `TraceValues`.
 export const noTraceValue = -1;
 export const conflictingTraceValues = -2;
+
+// The syntax of the rows of an export.
+export const csvSyntax = 0;
+/** An array on each line, from which a spreadsheet is written. */
+export const jsonSyntax = 1;
+
+// The sizes in the header of an exported span (see export/span-chunk.ts).
+export const spanKeyBytes = 32;
+export const spanHeaderBytes = 40;

@@ -11,7 +11,7 @@ import { encodeTaggedBytes } from '../../../otlp/logs/record-event.ts';
 import { AttributeReader, type NestedOwner } from '../../values/attribute-reader.ts';
 import { compileSpanCondition, type ScopeMatcher, type SpanMatcher } from '../../filter/span-matcher.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../language/query-rewrites.ts';
-import type { SpanCondition, TraceCondition } from '../../language/query.ts';
+import { combineOperands, listConjuncts, type SpanCondition, type TraceCondition } from '../../language/query.ts';
 
 /** Binds a test to a span. The result takes the owner of an amount, or null for the span itself. */
 export type AmountTest = (
@@ -28,6 +28,16 @@ export function listTestedAttributes(condition: SpanCondition): string[] {
   if (!('operands' in condition) || condition.kind === 'predicate') return [];
   return [...new Set([condition.operands].flat().flatMap(listTestedAttributes))];
 }
+
+/**
+ * Drops the conjuncts that test no attribute by name. Every scanned span meets them, and so do all its amounts, so the
+ * fields that they test need not be read again.
+ */
+export const keepAmountConditions = (condition: SpanCondition): SpanCondition =>
+  combineOperands(
+    'and',
+    listConjuncts(condition).filter((conjunct) => listTestedAttributes(conjunct).length > 0),
+  );
 
 /**
  * Drops the negated tests of attributes, because an event or an overridden value can fail such a test for a span that has

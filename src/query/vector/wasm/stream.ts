@@ -8,10 +8,10 @@ let start: usize = 0;
 let length: usize = 0;
 let capacity: usize = 0;
 
-export function beginStream(): void {
-  start = allocateScratch(minCapacity);
+export function beginStream(expectedBytes: usize = minCapacity): void {
+  start = allocateScratch(expectedBytes);
   length = 0;
-  capacity = minCapacity;
+  capacity = expectedBytes;
 }
 
 @inline
