@@ -90,6 +90,6 @@ test.each<[string, () => number]>([
       ...buckets.map(([, members]) => members.length),
     ];
   });
-  const { bytes } = kernel.copyStream(kernel.op.writeSummaries(table.address, 0, counts.length));
+  const { bytes } = kernel.copyStream(kernel.op.writeSummaries(table.address, 0, counts.length, 0));
   expect([...new Float64Array(bytes.buffer)]).toEqual(expected);
 });
