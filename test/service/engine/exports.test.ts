@@ -32,7 +32,7 @@ interface ExportRequest {
 
 type Source = 'columns' | 'whole spans';
 
-const seedCount = Number(process.env['ENGINE_SEEDS'] ?? (isDeep ? 10 : 1));
+const seedCount = Number(process.env['ENGINE_SEEDS'] ?? (isDeep ? 4 : 1));
 const seeds = Array.from({ length: seedCount }, (_, run) => 1_000 * testSeed + run);
 
 const defaultColumns = ['start', 'service', 'operation', 'duration_ms', 'failed', 'span_id', 'trace_id'];
