@@ -5,8 +5,9 @@
 import { smallExportBytes } from '../test/support/small-exports.ts';
 import { listDayFailures, renderDay } from './day/day-report.ts';
 import { type DaySettings, measureDay } from './day/day.ts';
-import { listFleetFailures, renderFleet } from './fleet/fleet-report.ts';
+import { listFleetFailures, renderFleet, renderFleetPart } from './fleet/fleet-report.ts';
 import { type FleetSettings, measureFleet } from './fleet/fleet.ts';
+import { logProgress } from './harness/command-line.ts';
 import type { MachineInfo } from './harness/measure.ts';
 import type { RunOptions } from './harness/phases.ts';
 import type { SectionContext, SharedClusterContext } from './harness/section-context.ts';
@@ -62,7 +63,11 @@ export const standaloneSections = {
   fleet: defineStandalone({
     name: 'fleet',
     measure: ({ testbed, fleet, spans = 10_000_000, rounds, seconds, persistentDirectory }) =>
-      measureFleet(fleet, { spans, rounds, seconds, persistentDirectory, temporaryDirectory: testbed.directory }),
+      measureFleet(
+        fleet,
+        { spans, rounds, seconds, persistentDirectory, temporaryDirectory: testbed.directory },
+        (part) => logProgress(renderFleetPart(part).join('\n')),
+      ),
     render: renderFleet,
     hasFailed: (result) => listFleetFailures(result).length > 0,
     getWorkload: ({ bytesPerSpan }) => ({ nodes: 1, bytesPerSpan }),

@@ -76,16 +76,15 @@ export function renderFleet(result: FleetResult): string[] {
     '',
     `Times are CPU ms of all threads, for the first run / the mean of all runs, as medians of ${pluralize(rounds, 'restart')}.`,
     'Only "elapsed" is the response time, in ms. Ratios divide the CPU time of Quorate by that of a peer.',
-    ...parts.flatMap((part) => [
-      '',
-      titles[part.part],
-      ...renderJobs(part.sessions, names),
-      '',
-      ...renderResources(part, names),
-    ]),
+    ...parts.flatMap((part) => ['', ...renderFleetPart(part)]),
     '',
     ...(failures.length === 0 ? ['Every answer was complete and correct.'] : failures),
   ];
+}
+
+export function renderFleetPart(result: PartResult): string[] {
+  const names = [...new Set(result.sessions.map(({ store }) => store))];
+  return [titles[result.part], ...renderJobs(result.sessions, names), '', ...renderResources(result, names)];
 }
 
 function renderJobs(sessions: readonly Session[], names: readonly StoreName[]): string[] {

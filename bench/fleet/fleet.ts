@@ -47,9 +47,11 @@ export interface FleetResult {
 /** Increase this after changing the traffic or `FleetTruth`, so that older stores are not reused. */
 const trafficVersion = 1;
 
+/** Calls `onPart` as soon as a part has finished, so that a later failure or an interruption need not lose it. */
 export async function measureFleet(
   { parts, programs, queryFilter, seed, isBaselineCopied }: FleetSettings,
   options: PeersOptions & { readonly seconds: number },
+  onPart: (result: PartResult) => void,
 ): Promise<FleetResult> {
   const { spans: spanCount, rounds, temporaryDirectory, persistentDirectory = temporaryDirectory } = options;
   const directory = join(persistentDirectory, `quorate-fleet-v${trafficVersion}-seed${seed}-${spanCount}`);
@@ -84,14 +86,19 @@ export async function measureFleet(
     return bounds;
   };
 
+  const measurePart = async (part: FleetPart, jobs: readonly PlannedJob[]): Promise<PartResult> => {
+    if (part !== 'live') return { part, sessions: await measureRounds(part, stores, { jobs, getBounds }, rounds) };
+    const plan: JobPlan = { jobs, getBounds: (question, dialect) => atLeast(getBounds(question, dialect).min) };
+    const sessions: LiveSession[] = [];
+    for (const store of stores) sessions.push(...(await measureLiveSessions(store, plan, { ...options, fleet })));
+    return { part, sessions };
+  };
   const results: PartResult[] = [];
-  for (const { part, jobs } of selections)
-    if (part === 'live') {
-      const plan: JobPlan = { jobs, getBounds: (question, dialect) => atLeast(getBounds(question, dialect).min) };
-      const sessions: LiveSession[] = [];
-      for (const store of stores) sessions.push(...(await measureLiveSessions(store, plan, { ...options, fleet })));
-      results.push({ part, sessions });
-    } else results.push({ part, sessions: await measureRounds(part, stores, { jobs, getBounds }, rounds) });
+  for (const { part, jobs } of selections) {
+    const result = await measurePart(part, jobs);
+    onPart(result);
+    results.push(result);
+  }
   return { seed, spans: truth.spans, bytesPerSpan: otlpBytesPerSpan, rounds, stores: storeResults, parts: results };
 }
 
