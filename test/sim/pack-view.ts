@@ -8,13 +8,7 @@ import { asIndex, type LogIndex } from '../../src/raft/types.ts';
 import { encodeEntry } from '../../src/store/log/entry.ts';
 import { packCatalogPrefix } from '../../src/store/log/log-keys.ts';
 import { EntryRebuilder } from '../../src/store/packs/entry-rebuilder.ts';
-import {
-  decodePackInfo,
-  overlaps,
-  type PackInfo,
-  packKeyBytes,
-  parsePackKey,
-} from '../../src/store/packs/pack-catalog.ts';
+import { decodePackInfo, overlaps, type PackInfo, parsePackKey } from '../../src/store/packs/pack-catalog.ts';
 import type { EntryRange } from '../../src/store/packs/pack-format.ts';
 import { Pack } from '../../src/store/packs/pack.ts';
 import { parseChunkKey } from '../../src/store/packs/run-records.ts';

@@ -1,6 +1,6 @@
 /** Visits the spans that an aggregation measures if its query or its keys depend on other spans of their traces. */
 import { type Gap, mergeGaps } from '../../common/gaps.ts';
-import { nsPerMinute, nsPerSecond } from '../../common/units.ts';
+import { nsPerMinute } from '../../common/units.ts';
 import { mergeProgress } from '../merge.ts';
 import { TraceSpanFeeder } from '../aggregators/trace-span-feeder.ts';
 import { reportOmittedRecords } from '../records/joined-records.ts';

@@ -22,7 +22,7 @@ export async function findCandidateBlocks(
   window: ViewWindow,
   conditionPruner: Pruner,
   time: TimeRangeNs,
-  { codec, executor }: Pick<ScanPlatform, 'codec' | 'executor'>,
+  { executor }: Pick<ScanPlatform, 'executor'>,
   includes: EntryTest = () => true,
 ): Promise<CandidateBlock[]> {
   const pruner =

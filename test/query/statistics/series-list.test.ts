@@ -77,7 +77,7 @@ test('after a restart, a flush or an expiry, a list reads no record and waits fo
     await change();
     await node.runBackgroundWork();
     for (const read of reads) read.mockClear();
-    const readDuplicates = vi.fn(() => Promise.reject(new Error('the marks are not needed')));
+    const readDuplicates = vi.fn<() => Promise<never>>(() => Promise.reject(new Error('the marks are not needed')));
     const windows = getRollupWindows(node, { hours: 0, blocks: 0 }).filter(({ last }) => last > node.base);
     const view = createTestView(
       windows.map((window) => ({ ...window, readDuplicates })),
