@@ -241,7 +241,7 @@ class WindowScan {
     return new Map(Array.from(blocks, ([log, indexes]) => [log, [...indexes].toSorted((a, b) => a - b)]));
   }
 
-  /** With `isWanted`, the blocks are few, so their packs are cheaper to read than run indexes. */
+  /** `isWanted` only spares packs. The index of a whole run costs about as much as one or two of its packs. */
   *#scanWindows(windows: ScanWindow[], isWanted?: (block: CandidateBlock) => boolean): WaitingJob<boolean> {
     const [scan, sink, { lastIndex = Infinity }] = [this.#scan, this.#sink, this.#options];
     const [{ deadlineMs }, startBytes, bytes] = [this.#request, this.#scannedBytes, sumBytes(windows)];
@@ -252,7 +252,7 @@ class WindowScan {
       yield* sink.flush?.() ?? [];
       return count;
     };
-    const runs = isWanted === undefined ? scan.createRunVisitor(sink, deadlineMs) : null;
+    const runs = scan.createRunVisitor(sink, deadlineMs);
     const loop = runScanLoop({
       scan: {
         get waveSize() {
