@@ -246,8 +246,11 @@ export function defineClientJobs(truth: FleetTruth): Jobs {
         callTool('group_spans', { query: `error last:${formatLookback(range)}`, by: 'http.route' }, countListLines),
       anyLines,
     ),
-    'MCP: sessions': derive('Report: sessions', ({ range }) =>
-      aggregateByTool(range, 'total', { query: '', measures: ['distinct(session.id)'] }),
+    // A tool call has no timeout, so a slow count becomes an estimate with a standard error of 1%.
+    'MCP: sessions': derive(
+      'Report: sessions',
+      ({ range }) => aggregateByTool(range, 'total', { query: '', measures: ['distinct(session.id)'] }),
+      { expected: { min: 0.97 * truth.sessions, max: 1.03 * truth.sessions } },
     ),
   };
 }

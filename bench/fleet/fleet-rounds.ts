@@ -12,7 +12,7 @@ import type { Endpoint, PlannedJob, Question } from './job.ts';
 
 export interface JobPlan {
   readonly jobs: readonly PlannedJob[];
-  getBounds(question: Question, dialect: Dialect): Bounds;
+  getBounds(question: Question): Bounds;
 }
 
 /** The times are per question. */
@@ -106,7 +106,7 @@ async function measureJobs(
       for (const question of questions) {
         // A failure must not lose the other measurements.
         const mismatch = await question[dialect]?.(endpoint).then(
-          (answer) => describeMismatch(answer, plan.getBounds(question, dialect)),
+          (answer) => describeMismatch(answer, plan.getBounds(question)),
           String,
         );
         failure ??= mismatch ?? null;

@@ -80,15 +80,15 @@ export async function measureFleet(
   if (selections.length === 0) exitWithUsageError(`--queries: no selected job has "${queryFilter}" in its label.`);
   const allJobs = selections.flatMap(({ jobs }) => jobs);
   const trueAnswers = loadTrueAnswers(allJobs, fleet, join(directory, 'answers.json'));
-  const getBounds: JobPlan['getBounds'] = ({ expected }, dialect) => {
-    const bounds = 'select' in expected ? trueAnswers.get(expected)?.[dialect] : expected;
+  const getBounds: JobPlan['getBounds'] = ({ expected }) => {
+    const bounds = 'select' in expected ? trueAnswers.get(expected) : expected;
     if (bounds === undefined) throw new Error('the question has not been evaluated');
     return bounds;
   };
 
   const measurePart = async (part: FleetPart, jobs: readonly PlannedJob[]): Promise<PartResult> => {
     if (part !== 'live') return { part, sessions: await measureRounds(part, stores, { jobs, getBounds }, rounds) };
-    const plan: JobPlan = { jobs, getBounds: (question, dialect) => atLeast(getBounds(question, dialect).min) };
+    const plan: JobPlan = { jobs, getBounds: (question) => atLeast(getBounds(question).min) };
     const sessions: LiveSession[] = [];
     for (const store of stores) sessions.push(...(await measureLiveSessions(store, plan, { ...options, fleet })));
     return { part, sessions };

@@ -1,6 +1,5 @@
 /** Computes the true answers that `FleetTruth` lacks, by generating the traffic again and testing every span. */
 import { percentile } from '../harness/statistics.ts';
-import type { Dialect } from '../peers/query-cases.ts';
 import type { TimeRange } from '../peers/workload.ts';
 import { type Bounds, exactly } from './bounds.ts';
 import { type FleetOptions, type FleetSpan, type FleetTrace, FleetTraffic, getRootSpan } from './fleet-traffic.ts';
@@ -19,9 +18,6 @@ export interface Evaluation {
   readonly select: ReadSpan<boolean>;
   readonly createTally: CreateTally;
 }
-
-/** The dialects differ near the ends of a range: Quorate selects spans by their start, and VictoriaTraces by their end. */
-export type TrueAnswer = Readonly<Record<Dialect, Bounds>>;
 
 /** Quorate estimates a percentile from a histogram, and VictoriaTraces from a random sample. */
 const percentileTolerance = { rank: 0.02, factor: 1.05 };
@@ -80,29 +76,20 @@ export const boundTopPercentile =
   };
 
 /** Evaluates all of them in one pass over the traffic. */
-export function evaluate(evaluations: readonly Evaluation[], options: FleetOptions): Map<Evaluation, TrueAnswer> {
+export function evaluate(evaluations: readonly Evaluation[], options: FleetOptions): Map<Evaluation, Bounds> {
   const states = evaluations.map((evaluation) => ({
     evaluation,
     fromUs: evaluation.range.fromMs * 1_000,
     toUs: evaluation.range.toMs * 1_000,
-    byStart: evaluation.createTally(),
-    byEnd: evaluation.createTally(),
+    tally: evaluation.createTally(),
   }));
   for (const trace of new FleetTraffic(options).generateTraces()) {
     const root = getRootSpan(trace);
-    for (const { evaluation, fromUs, toUs, byStart, byEnd } of states) {
+    for (const { evaluation, fromUs, toUs, tally } of states) {
       if (root.endUs < fromUs || root.startUs >= toUs) continue;
-      for (const span of trace.spans) {
-        if (!evaluation.select(span, trace)) continue;
-        if (span.startUs >= fromUs && span.startUs < toUs) byStart.add(span, trace);
-        if (span.endUs >= fromUs && span.endUs < toUs) byEnd.add(span, trace);
-      }
+      for (const span of trace.spans)
+        if (span.startUs >= fromUs && span.startUs < toUs && evaluation.select(span, trace)) tally.add(span, trace);
     }
   }
-  return new Map(
-    states.map(({ evaluation, byStart, byEnd }) => [
-      evaluation,
-      { quorate: byStart.getBounds(), victoriaTraces: byEnd.getBounds() },
-    ]),
-  );
+  return new Map(states.map(({ evaluation, tally }) => [evaluation, tally.getBounds()]));
 }

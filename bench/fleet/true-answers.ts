@@ -3,13 +3,14 @@ import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { logProgress } from '../harness/command-line.ts';
+import type { Bounds } from './bounds.ts';
 import type { FleetOptions } from './fleet-traffic.ts';
 import type { PlannedJob } from './job.ts';
-import { type Evaluation, evaluate, type TrueAnswer } from './oracle.ts';
+import { type Evaluation, evaluate } from './oracle.ts';
 
 interface AnswerFile {
   readonly sourceHash: string;
-  readonly answers: Record<string, TrueAnswer>;
+  readonly answers: Record<string, Bounds>;
 }
 
 /** Evaluates the questions of the jobs. The answers are kept in the file at `path` until this benchmark's code changes. */
@@ -17,7 +18,7 @@ export function loadTrueAnswers(
   jobs: readonly PlannedJob[],
   options: FleetOptions,
   path: string,
-): Map<Evaluation, TrueAnswer> {
+): Map<Evaluation, Bounds> {
   const keys = new Map<Evaluation, string>();
   for (const { label, runs } of jobs)
     for (const [position, { expected }] of runs.flat().entries())

@@ -37,7 +37,7 @@ test('an answer is right only within its bounds', () => {
 
 test('the oracle agrees with the totals of the truth', () => {
   const evaluateAll = (createTally: Evaluation['createTally']) =>
-    evaluateOne({ range, select: () => true, createTally })?.quorate;
+    evaluateOne({ range, select: () => true, createTally });
   expect(evaluateAll(countSpans)).toEqual(exactly(truth.spans));
   expect(evaluateAll(countDistinct(({ traceId }) => traceId))).toEqual(exactly(truth.traces));
   expect(evaluateAll(countDistinct(({ traceId }) => traceId, 20))).toEqual(exactly(20));
@@ -46,13 +46,10 @@ test('the oracle agrees with the totals of the truth', () => {
   );
 });
 
-test('a span that ends after the range counts for Quorate, and not for VictoriaTraces', () => {
+test('a span that starts in the range counts, even if it ends after it', () => {
   const firstMillisecond = { fromMs: range.fromMs, toMs: range.fromMs + 1 };
   const select: Evaluation['select'] = ({ parentSpanId }) => parentSpanId === null;
-  expect(evaluateOne({ range: firstMillisecond, select, createTally: countSpans })).toEqual({
-    quorate: exactly(1),
-    victoriaTraces: exactly(0),
-  });
+  expect(evaluateOne({ range: firstMillisecond, select, createTally: countSpans })).toEqual(exactly(1));
 });
 
 test('the headline figure covers 31 jobs, and Quorate answers every job of every part', () => {
