@@ -1,11 +1,11 @@
 /**
- * Rules out a whole run by its value filter and number ranges. Like filter/pruning.ts, it has false positives, but never
+ * Rules out a whole run by its filters and number ranges. Like filter/pruning.ts, it has false positives, but never
  * false negatives (rules S1 and P8 in docs/protocol.md).
  */
 import { eventNameKey } from '../../otlp/constants.ts';
 import { listMapNames } from '../../otlp/map-entries.ts';
 import type { WaitingJob } from '../../platform/waiting-job.ts';
-import { hashNumber, hashString } from '../../store/runs/run-value-filter.ts';
+import { hashNumber, hashString, hashWords } from '../../store/runs/run-value-filter.ts';
 import { mayHaveNumberIn } from '../../store/runs/run-values.ts';
 import { runColumns } from '../../store/segments/run-columns.ts';
 import { parseDecimal } from '../filter/value-predicates.ts';
@@ -21,6 +21,10 @@ export function compileRunPruner(condition: SpanCondition): RunPruner | null {
   if (condition.kind === 'predicate') return compileRunPruner(condition.operands);
   if (condition.kind === 'and' || condition.kind === 'or')
     return combinePruners(flattenOperands(condition.operands, condition.kind).map(compileRunPruner), condition.kind);
+  if (condition.kind === 'span-id') {
+    const id = Buffer.from(condition.id, 'hex');
+    return (run) => run.mayHaveHash(runColumns.spanIdFilter, hashWords(id.readInt32LE(0), id.readInt32LE(4)));
+  }
   // The filter has neither the names of events, nor the entries of a body that is a JSON string.
   if (condition.kind !== 'attribute' || condition.key === eventNameKey || condition.entry !== undefined) return null;
   return compileValuePruner(condition.key, condition.test);
@@ -54,7 +58,7 @@ function compileValuePruner(key: string | null, test: ValueTest): RunPruner | nu
   const number = isString ? Number.NaN : parseDecimal(text);
   const hashes = [hashString(Buffer.from(text)), ...(Number.isNaN(number) ? [] : [hashNumber(number)])];
   return combinePruners(
-    hashes.map((hash) => (run) => run.mayHaveValue(hash)),
+    hashes.map((hash) => (run) => run.mayHaveHash(runColumns.valueFilter, hash)),
     'or',
   );
 }

@@ -16,6 +16,7 @@ import { encodeDeltas } from '../segments/slot-encodings.ts';
 import { ByteWriter } from '../varint.ts';
 import type { SectionSink } from './run-format.ts';
 import { type PlacedPack, type RunSlots, scatterIds, type SlotRange } from './run-slots.ts';
+import { encodeValueFilter, hashWords } from './run-value-filter.ts';
 
 type Job = Generator<void, void, void>;
 
@@ -103,6 +104,7 @@ export function* deriveSpanIdSections({ packs, parts, slotScopes }: RunSlots, ad
     scatterSpanIds(placed, ids);
     yield;
   }
+  add({ column: runColumns.spanIdFilter, part: 0, raw: encodeValueFilter(hashIds(ids)) });
   for (const [part, range] of parts.entries()) {
     const spanIds = new Uint8Array(ids.spanIds.buffer).subarray(spanIdBytes * range.start, spanIdBytes * range.end);
     const { codes, foreignIds } = encodeParents(ids, range);
@@ -111,6 +113,22 @@ export function* deriveSpanIdSections({ packs, parts, slotScopes }: RunSlots, ad
     if (foreignIds.length > 0) add({ column: runColumns.foreignParentIds, part, raw: foreignIds });
     yield;
   }
+}
+
+/** Hashes the ID of each span, and of each parent that may not be one of those. */
+function hashIds({ spanIds, parentIds, parentSlots }: SlotIds): Int32Array {
+  const hashes = new Int32Array(2 * parentSlots.length);
+  const hashAt = (ids: Int32Array, slot: number): number =>
+    hashWords(ids[2 * slot] as number, ids[2 * slot + 1] as number);
+  let count = 0;
+  for (let slot = 0; slot < parentSlots.length; slot += 1) {
+    hashes[count] = hashAt(spanIds, slot);
+    count += 1;
+    if (parentSlots[slot] !== parentOutsidePack) continue;
+    hashes[count] = hashAt(parentIds, slot);
+    count += 1;
+  }
+  return hashes.subarray(0, count);
 }
 
 function scatterSpanIds({ pack, runSlots }: PlacedPack, { spanIds, parentIds, parentSlots }: SlotIds): void {

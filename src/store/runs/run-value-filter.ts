@@ -1,6 +1,7 @@
 /**
  * The value filter of a run: a split block Bloom filter, as in Parquet, of the hashes of all attribute values. A hash
- * selects one block of eight words, and one bit in each of them, so a probe reads a single chunk of the index.
+ * selects one block of eight words, and one bit in each of them, so a probe reads a single chunk of the index. The IDs
+ * of the spans and of their parents have a second filter of this kind.
  */
 import { crc32 } from '../../platform/digest.ts';
 import { mix32 } from '../blocks/fingerprint.ts';
@@ -38,8 +39,11 @@ export function hashString(bytes: Uint8Array, start = 0, end = bytes.length): nu
 export function hashNumber(value: number): number {
   // Adding zero turns negative zero into zero.
   scratch.setFloat64(0, value + 0);
-  return mix32(mix32(scratch.getInt32(0)) ^ scratch.getInt32(4)) | 0;
+  return hashWords(scratch.getInt32(0), scratch.getInt32(4));
 }
+
+/** A span ID is hashed as two little-endian words. */
+export const hashWords = (first: number, second: number): number => mix32(mix32(first) ^ second) | 0;
 
 /** Scales the hash to the number of blocks, which avoids a division. */
 const getBlockOffset = (hash: number, filterBytes: number): number =>

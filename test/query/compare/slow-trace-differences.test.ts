@@ -31,6 +31,7 @@ import { isDeep } from '../../support/depth.ts';
 import { computeNaiveRollups } from '../naive-rollups.ts';
 import { Visibility } from '../../../src/query/visibility.ts';
 import { createTestView } from '../stored-windows.ts';
+import { toWindowRollups } from '../window-rollups.ts';
 import { readNoDuplicates } from '../no-duplicates.ts';
 
 const executor = openRealExecutor();
@@ -141,7 +142,7 @@ async function findDifferences(traces: readonly BankTrace[], q: string): Promise
     })),
   );
   const window = {
-    readRollups: async () => rollups,
+    readRollups: async () => toWindowRollups(rollups),
     readDuplicates: readNoDuplicates,
     reroutedSpans: [],
     hour: null,

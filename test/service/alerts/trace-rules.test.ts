@@ -268,7 +268,7 @@ test('a window is pruned once, however many batches it has', async () => {
   const prune = vi.spyOn(SpanScan.prototype, 'findCandidates');
   onTestFinished(() => prune.mockRestore());
   expect(await cluster.backtest()).toMatchObject([{ fired: 2, skipped: [] }]);
-  expect(new Set(prune.mock.calls.flat()).size).toBe(prune.mock.calls.length);
+  expect(new Set(prune.mock.calls.map(([window]) => window)).size).toBe(prune.mock.calls.length);
 });
 
 test('the lookups of several rules overlap, and their events keep to the limit', async () => {

@@ -119,6 +119,28 @@ test('the values of unusual spans are found by equality, by comparison and as te
   expect(metCount).toBeGreaterThan(100);
 });
 
+test('every span and parent is found by its ID, also if the parent is in another pack or missing', async () => {
+  const toId = (number: number): string => (number + 1).toString(16).padStart(16, 'a');
+  const log = new LogBuilder();
+  for (let first = 0; first < 60; first += 20) {
+    const spans = Array.from({ length: 20 }, (_, n) => ({
+      traceId: '1'.repeat(32),
+      spanId: toId(first + n),
+      parentSpanId: toId(random.below(90)),
+    }));
+    log.appendBlock([encodeJsonExport({ resourceSpans: [{ scopeSpans: [{ spans }] }] }, 'traces')]);
+  }
+  const indexed = new IndexedRun(log.entries);
+  const toConditions = (number: number): SpanCondition[] =>
+    (['span_id', 'parent_span_id'] as const).map((field) => ({ kind: 'span-id', field, id: toId(number) }));
+  const conditions = Array.from({ length: 90 }, (_, number) => toConditions(number)).flat();
+  expect(await expectSameMatches(indexed, conditions)).toBeGreaterThan(80);
+  let passedCount = 0;
+  for (let number = 1_000; number < 1_200; number += 1)
+    passedCount += Number(await mayMatch(indexed, toConditions(number)[0] as SpanCondition));
+  expect(passedCount).toBeLessThan(10);
+});
+
 /** These fold to letters of other lengths or scripts, such as the Kelvin sign to k. */
 const characters = Array.from('abkKsS01 -"\\\nßſ\u212aİıσςΣüÜ支付😀\ufeff\ufffd');
 const createText = (length: number): string => Array.from({ length }, () => random.pick(characters)).join('');
