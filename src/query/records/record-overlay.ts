@@ -225,7 +225,7 @@ function createRecordLookup(
       const indexes = [...indexSet].toSorted((a, b) => a - b);
       for (const window of windows) {
         if (window.log !== log || !hasIndexInRange(indexes, window.first, window.last)) continue;
-        const blocks = (await scan.findCandidates(window)).filter(({ index }) => indexSet.has(index));
+        const blocks = await scan.findCandidates(window, (index) => indexSet.has(index));
         await scan.visit(blocks, addRecord);
       }
     }

@@ -145,7 +145,7 @@ export class RollupCopies {
         this.#unscannedCount += duplicates.countMarks({ window, index }) + duplicates.countUncertain({ window, index });
       return;
     }
-    const blocks = (await spanScan.findCandidates(window)).filter(({ index }) => affected.has(index));
+    const blocks = await spanScan.findCandidates(window, (index) => affected.has(index));
     await this.#scan.scanCopies(blocks.filter((block) => duplicates.countMarks(block) > 0));
     this.#remainingScanMs -= this.#clock.monotonicMs() - startMs;
     for (const block of blocks) {

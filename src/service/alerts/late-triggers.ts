@@ -140,7 +140,7 @@ export async function evaluateLateTriggers(
   const firingScan = new SpanScan(view, selection.condition, time, { isDistinct: true });
   for (const window of importedWindows.filter(({ first, last }) => hasIndexInRange(sortedIndexes, first, last))) {
     if (getRemainingMs() <= 0) return timedOut();
-    const blocks = (await firingScan.findCandidates(window)).filter(({ index }) => indexes.has(index));
+    const blocks = await firingScan.findCandidates(window, (index) => indexes.has(index));
     await firingScan.visit(blocks, (_, bytes, fields) => addFiring(toTrigger(bytes, fields)));
   }
   return result;
