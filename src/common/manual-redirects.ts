@@ -131,6 +131,7 @@ export const manualRedirects: ReadonlyMap<string, string> = new Map(
     'otlp#invalid-spans': 'integrations#invalid-spans',
     'otlp#json-encoding': 'integrations#json-encoding',
     'otlp#sampling': 'integrations#sampling',
+    'comparison#a-day-of-traffic': 'comparison#everyday-jobs',
     'architecture#the-scan-index': 'architecture#the-run-index',
     packs: 'tuning#packing',
     'packs#when-spans-are-packed': 'tuning#when-spans-are-packed',
