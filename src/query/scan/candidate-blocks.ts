@@ -15,7 +15,7 @@ export interface CandidateBlock {
   readonly boundNs: bigint;
 }
 
-export type EntryTest = (index: number) => boolean;
+export type EntryTest = (index: LogIndex) => boolean;
 
 /** Returns the blocks that may hold a span or log record that starts in `time` and passes the pruner. */
 export async function findCandidateBlocks(
