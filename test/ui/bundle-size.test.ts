@@ -41,3 +41,10 @@ test('keeps the gzipped bundles within their budgets', () => {
     .filter(({ added, bytes }) => bytes > getMaxBytes(added));
   expect(tooLarge).toEqual([]);
 });
+
+// The type check must allow these methods, because it covers the server's modules whose types the UI imports.
+test('bundles no call of Map.prototype.getOrInsert, which older browsers lack', () => {
+  const scripts = globSync('assets/*.js', { cwd: distDirectory });
+  expect(scripts.length).toBeGreaterThan(4);
+  expect(scripts.filter((file) => readAsset(file).includes('.getOrInsert'))).toEqual([]);
+});
