@@ -5,7 +5,6 @@
  * A dictionary proves that a client may see a tag only if every span of one of its parts is visible, in the time range
  * and not deleted. Other tags are *candidates*, which only a scan of the run's spans can confirm.
  */
-import { eventNameKey } from '../../otlp/constants.ts';
 import { decodeLatin1, readFieldValues } from '../../otlp/encoded-fields.ts';
 import { attributesTag, nameTag } from '../../otlp/span-tags.ts';
 import type { WaitingJob } from '../../platform/waiting-job.ts';
@@ -74,7 +73,6 @@ function findSource(subject: TagSubject): TagSource | null {
   };
   if (field.kind === 'intrinsic') {
     if (field.name === 'name') return { ...base, column: toTagColumn(nameTag), readItem };
-    if (field.name === 'event:name') return { ...base, column: toAttributeColumn(Buffer.from(eventNameKey)), readItem };
     return field.name.startsWith('instrumentation:') ? inScope : null;
   }
   const { level, name } = field;

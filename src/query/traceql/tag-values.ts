@@ -1,5 +1,4 @@
 /** Lists the values of a field, for autocompletion. */
-import { eventNameKey } from '../../otlp/constants.ts';
 import type { SeriesLabels } from '../../store/blocks/block-summary.ts';
 import type { SpanProjection } from '../../store/segments/class-column.ts';
 import { compilePruner } from '../filter/pruning.ts';
@@ -153,8 +152,8 @@ function toValueProjection(field: TraceqlField, filter: Expression): SpanProject
   const level = getEventOrLinkLevel(field);
   if (level === null) return toProjection([field]);
   if (listFields(filter).some((tested) => getEventOrLinkLevel(tested) === level)) return null;
-  if (field.kind === 'attribute') return { attributeKeys: [field.name] };
-  return field.name === 'event:name' ? { attributeKeys: [eventNameKey] } : null;
+  // No column shows an event that has no name.
+  return field.kind === 'attribute' ? { attributeKeys: [field.name] } : null;
 }
 
 /**

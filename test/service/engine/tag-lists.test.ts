@@ -40,7 +40,7 @@ function createTaggedSpan(trace: number): NaiveSpan {
     ...createSpan(trace, {}, trace),
     name: `pay ${trace}`,
     attributes: [...(trace % 4 === 0 ? [] : own('span')), ...toKeyValues({ trace, größe: trace / 2, tier: 'gold' })],
-    events: [{ name: `retry ${trace}`, attributes: own('event') }],
+    events: [{ name: trace === 2 ? '' : `retry ${trace}`, attributes: own('event') }],
     links: trace % 5 === 0 ? [{ ...linkTarget, attributes: toKeyValues({ why: trace }) }] : [],
     resource: { attributes: [...toKeyValues({ 'service.name': service, zone: 'eu' }), ...own('resource')] },
     scope: { name: `library ${trace}`, attributes: own('scope') },
