@@ -98,11 +98,6 @@ export const uiRoutes: readonly UiRoute[] = [
     view: lazy(async () => (await import('./views/usage/agents.tsx')).AgentsView),
   },
   {
-    path: '/ui/usage',
-    title: 'AI agents',
-    view: lazy(async () => (await import('./views/usage/agents.tsx')).UsageRedirect),
-  },
-  {
     path: '/ui/trace/:id',
     title: 'Trace',
     view: lazy(async () => (await import('./trace/trace-view.tsx')).TraceView),

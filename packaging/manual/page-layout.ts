@@ -26,19 +26,6 @@ export const searchPage: Page = {
   sections: [],
 };
 
-/** Stands in for a page that has moved. A server never sees the anchor, so the script chooses the target. */
-export const renderRedirect = (url: string): string => `<!doctype html>
-<html lang="en">
-<head>
-<meta charset="utf-8">
-<title>Moved · Quorate manual</title>
-<script src="assets/manual.js"></script>
-<noscript><meta http-equiv="refresh" content="0; url=${url}"></noscript>
-</head>
-<body><a href="${url}">This page has moved.</a></body>
-</html>
-`;
-
 /** The script is not a module, because browsers do not load modules from `file:` URLs. */
 export const renderPage = (page: Page, sidebar: readonly SidebarGroup[]): string => `<!doctype html>
 <html lang="en">

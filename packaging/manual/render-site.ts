@@ -5,9 +5,8 @@
 import { globSync, readFileSync, statSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { getPageName, manualIndexPath, parseManualIndex, renamedPages } from '../../src/common/manual-pages.ts';
-import { formatManualUrl, manualRedirects } from '../../src/common/manual-redirects.ts';
 import type { SearchSection } from '../../ui/manual/search-index.ts';
-import { type Page, renderPage, renderRedirect, searchPage } from './page-layout.ts';
+import { type Page, renderPage, searchPage } from './page-layout.ts';
 import { renderMarkdown } from './render-markdown.ts';
 
 /** This page mentions most features, but explains none. */
@@ -48,9 +47,6 @@ export function renderSite(root: string): Site {
     links: entries.map((entry) => ({ title: entry.title, url: publish(entry.path) })),
   }));
   for (const page of [...pages, searchPage]) files.set(page.url, renderPage(page, sidebar));
-  for (const [from, to] of manualRedirects) {
-    if (!from.includes('#')) files.set(formatManualUrl(from), renderRedirect(formatManualUrl(to)));
-  }
 
   const sections = sidebar.flatMap(({ links }) =>
     links.flatMap(({ title, url }) =>

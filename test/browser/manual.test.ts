@@ -1,6 +1,5 @@
 /** The manual in a browser: served by a node, and opened from disk. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { formatManualUrl, manualRedirects } from '../../src/common/manual-redirects.ts';
 import { builtManualUrl } from '../../src/common/program-files.ts';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
@@ -44,16 +43,6 @@ test('restores the page on Escape, and the results on Back', async () => {
   await page.keyboard.press('Escape');
   await page.locator('article').waitFor();
   expect(page.url()).toBe(`${base}deploy.html`);
-});
-
-test.each(['a node', 'disk'])('follows the redirects of moved pages and sections, from %s', async (source) => {
-  const base = source === 'disk' ? builtManualUrl.href : `${node.url}/ui/docs/`;
-  const page = await browser.open('about:blank');
-  for (const from of ['proofs', 'health#full-disks', 'deploy#restore-the-backup']) {
-    await page.goto(`${base}${formatManualUrl(from)}`, { waitUntil: 'commit' });
-    await page.waitForURL(`${base}${formatManualUrl(manualRedirects.get(from) ?? '')}`);
-    expect(await page.locator('article').isVisible()).toBe(true);
-  }
 });
 
 test.each([

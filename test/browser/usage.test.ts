@@ -89,13 +89,6 @@ test("keeps a conversation's row the same for any search, filter or order, and h
   await page.close();
 });
 
-test('redirects the old usage URL to the agents view', async () => {
-  const page = await browser.open(`${node.url}/ui/usage?last=6h`);
-  await page.getByText(/model calls in the last 6 h/).waitFor();
-  expect(new URL(page.url()).pathname).toBe('/ui/agents');
-  await page.close();
-});
-
 test.each([360, 845, 1_440])('does not overflow horizontally at %i px', async (width) => {
   const page = await browser.open(`${node.url}/ui/agents`, 'light', { width, height: 800 });
   await page

@@ -202,7 +202,7 @@ const rules: Readonly<Record<string, ImportRule>> = {
     packages: ['preact', '@preact/signals', 'marked'],
   },
   'ui/manual': {
-    allow: ['ui/base.css', 'ui/stored-settings.ts', 'src/common/manual-redirects.ts'],
+    allow: ['ui/base.css', 'ui/stored-settings.ts'],
     packages: ['minisearch'],
   },
   'ui/vite.config.ts': { allow: ['ui/saved/build.ts'], packages: ['vite'] },

@@ -5,7 +5,6 @@ import { expect, test } from 'vitest';
 import { renderMarkdown } from '../../packaging/manual/render-markdown.ts';
 import { listPagePaths, renderSite } from '../../packaging/manual/render-site.ts';
 import { internalPagePaths, manualIndexPath, parseManualIndex } from '../../src/common/manual-pages.ts';
-import { findRedirect, formatManualUrl, manualRedirects } from '../../src/common/manual-redirects.ts';
 import { createSearch } from '../../ui/manual/search-index.ts';
 
 const root = join(import.meta.dirname, '../..');
@@ -38,35 +37,9 @@ test('every link, anchor and image resolves within the site', () => {
       .filter((link) => !isInSite(link, url))
       .map((link) => `${url}: ${link}`),
   );
-  expect(pages.length).toBeGreaterThan(50);
+  expect(pages.length).toBeGreaterThan(listPagePaths(root).length);
   expect(broken).toEqual([]);
   expect(sections.filter(({ url }) => !isInSite(url))).toEqual([]);
-});
-
-test('every redirect leads to an existing section in one step', () => {
-  const broken = [...manualRedirects].filter(([, to]) => {
-    const [page = '', anchor] = to.split('#');
-    return !isInSite(formatManualUrl(to)) || findRedirect(page, anchor) !== null;
-  });
-  expect(broken).toEqual([]);
-});
-
-test('no redirect hides an existing page or section', () => {
-  const locations = new Set(sections.map(({ url }) => url.replace('.html', '')));
-  expect([...manualRedirects.keys()].filter((from) => locations.has(from))).toEqual([]);
-});
-
-test('every page and section of the manuals of 1.1.0 and 1.2.0 exists or has a redirect', () => {
-  const released = read('test/promises/manual-locations.txt')
-    .trim()
-    .split('\n')
-    .flatMap((line) => {
-      const [page = '', ...anchors] = line.split(' #');
-      return [page, ...anchors.map((anchor) => `${page}#${anchor}`)];
-    });
-  expect(released.length).toBeGreaterThan(400);
-  const lost = released.filter((location) => !manualRedirects.has(location) && !isInSite(formatManualUrl(location)));
-  expect(lost).toEqual([]);
 });
 
 test('no heading has the ID of an element of the layout', () => {

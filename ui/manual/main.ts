@@ -4,7 +4,6 @@
  */
 import '../base.css';
 import './manual.css';
-import { findRedirect, formatManualUrl } from '../../src/common/manual-redirects.ts';
 import { loadSettings } from '../stored-settings.ts';
 import { setUpSearch } from './search-panel.ts';
 
@@ -13,18 +12,7 @@ document.documentElement.dataset['theme'] = theme;
 
 const findElement = (id: string): HTMLElement => document.getElementById(id) as HTMLElement;
 
-if (!followRedirect()) document.addEventListener('DOMContentLoaded', setUpPage);
-window.addEventListener('hashchange', followRedirect);
-
-/** Returns whether the page or section in the URL has moved, in which case the browser is sent there. */
-function followRedirect(): boolean {
-  const [, page = 'index'] = /([\w-]+)\.html$/.exec(location.pathname) ?? [];
-  const target = findRedirect(page, location.hash.slice(1));
-  if (target === null) return false;
-  location.replace(formatManualUrl(target));
-  // A move within the page does not load a new document.
-  return target.split('#')[0] !== page;
-}
+document.addEventListener('DOMContentLoaded', setUpPage);
 
 function setUpPage(): void {
   const input = findElement('search-input') as HTMLInputElement;

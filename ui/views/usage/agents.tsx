@@ -1,7 +1,6 @@
 /** The AI agents view: conversations, and usage by model, agent, tool and user. */
 import './usage.css';
-import { useEffect } from 'preact/hooks';
-import { withParameters, currentLocation, replaceLocation } from '../../router.ts';
+import { currentLocation } from '../../router.ts';
 import { ConversationsView } from './conversations.tsx';
 import { groupingLabels, type UsageGrouping } from './usage-rows.ts';
 import { UsageView } from './usage.tsx';
@@ -10,17 +9,4 @@ export function AgentsView() {
   const { by = '' } = currentLocation.value.parameters;
   const isUsageTable = by !== 'conversation' && Object.hasOwn(groupingLabels, by);
   return isUsageTable ? <UsageView kind={by as Exclude<UsageGrouping, 'conversation'>} /> : <ConversationsView />;
-}
-
-/** Redirects the legacy route `/ui/usage`. */
-export function UsageRedirect() {
-  useEffect(
-    () =>
-      replaceLocation({
-        ...withParameters(currentLocation.peek(), { by: currentLocation.peek().parameters['by'] ?? 'model' }),
-        path: '/ui/agents',
-      }),
-    [],
-  );
-  return null;
 }

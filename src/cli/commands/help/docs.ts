@@ -2,7 +2,6 @@
 import { readFileSync, realpathSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { getPageName, internalPagePaths, manualIndexPath, parseManualIndex } from '../../../common/manual-pages.ts';
-import { findRedirect, pagesByFormerTitle } from '../../../common/manual-redirects.ts';
 import { findNearestName } from '../../../common/nearest-name.ts';
 import { builtManualUrl, markdownManualUrl } from '../../../common/program-files.ts';
 import { CommandError, defineCommand, getArgumentValues } from '../../command.ts';
@@ -48,15 +47,8 @@ ${new URL('index.html', builtManualUrl).href}
 /** Accepts what messages and links contain, such as `/opt/quorate/docs/holds.md` and `holds.md#release`. */
 function findPagePath(request: string): string {
   const pages = readContents().flatMap((group) => group.pages);
-  const [requestedPath = '', anchor] = request.split('#');
-  const file = basename(requestedPath);
-  const nameOrTitle = file.replace(/\.(?:md|html)$/, '').toLowerCase();
-  const name = pagesByFormerTitle.get(nameOrTitle) ?? nameOrTitle;
-  const redirect = findRedirect(name, anchor);
-  if (redirect !== null) {
-    process.stderr.write(`${request} has moved to ${redirect}\n`);
-    return findPagePath(redirect);
-  }
+  const file = basename(request.replace(/#.*/, ''));
+  const name = file.replace(/\.(?:md|html)$/, '').toLowerCase();
   const internalPath = internalPagePaths.find((path) => getPageName(path) === name);
   if (internalPath !== undefined) return internalPath;
   const page =

@@ -50,23 +50,10 @@ test.each([
   ['security', 'docs/security.md'],
   ['SECURITY.md', 'SECURITY.md'],
   ['protocol', 'docs/protocol.md'],
-  ['Legal holds', 'docs/holds.md'],
+  ['Legal holds and proofs', 'docs/holds.md'],
   ['/opt/quorate/docs/holds.md#anchor', 'docs/holds.md'],
 ])('`docs %s` prints %s', async (page, path) => {
   expect(await runCli(['docs', page])).toEqual({ code: 0, stdout: readFileSync(join(root, path), 'utf8'), stderr: '' });
-});
-
-test.each([
-  ['recover', 'backup'],
-  ['Disaster recovery', 'backup'],
-  ['/opt/quorate/docs/health.md#full-disks', 'troubleshooting'],
-  ['deploy#restore-the-backup', 'backup'],
-])('`docs %s` prints the page %s, to which it has moved', async (request, page) => {
-  expect(await runCli(['docs', request])).toEqual({
-    code: 0,
-    stdout: readFileSync(join(root, `docs/${page}.md`), 'utf8'),
-    stderr: expect.stringContaining(`moved to ${page}`),
-  });
 });
 
 test.each([
