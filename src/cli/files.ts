@@ -9,7 +9,7 @@ import { decodeTextFile } from '../platform/text-file.ts';
 export const getStatePath = (name: string): string =>
   join(process.env['XDG_STATE_HOME'] || join(homedir(), '.local/state'), 'quorate', name);
 
-export const readTextFile = (path: string): string => decodeTextFile(readFileSync(path));
+export const readTextFile = (path: string): string => decodeTextFile(readFileSync(path), path);
 
 /** Replaces a file, so that neither a concurrent reader nor a crash can observe a partial write. */
 export async function writeFileAtomically(path: string, content: string | Uint8Array, mode = 0o666): Promise<void> {

@@ -20,8 +20,7 @@ export interface JsonDocument {
 }
 
 /** Throws SyntaxError with a message such as `line 2: put the value in double quotes`. */
-export function readJson(source: string): JsonDocument {
-  const text = source.replace(/^\uFEFF/, '');
+export function readJson(text: string): JsonDocument {
   let document: JsonDocument | undefined;
   const parseLeniently = (): JsonDocument => (document ??= new LenientJsonParser(text).parseDocument());
   const value = tryParseStrict(text);

@@ -284,11 +284,11 @@ function resolveRedactionRules(
     throw new ConfigError(
       '--redact-hash requires --redact-key-file. Specify a file containing a secret key, and use the same key on all nodes.',
     );
-  const key = readFlagFile('redact-key-file', keyPath, readFile);
-  // U+FFFD replaces invalid UTF-8, so a binary key would lose much of its entropy.
-  if (key.length < minHashKeyLength || key.includes('\uFFFD'))
+  const keyHint = 'Generate a key with `openssl rand -hex 32`.';
+  const key = readFlagFile('redact-key-file', keyPath, readFile, keyHint);
+  if (key.length < minHashKeyLength)
     throw new ConfigError(
-      `--redact-key-file: ${keyPath} must contain at least ${minHashKeyLength} characters of text. Generate a key with \`openssl rand -hex 32\`.`,
+      `--redact-key-file: ${keyPath} must contain at least ${minHashKeyLength} characters of text. ${keyHint}`,
     );
   return { remove, hash, hashKey: new TextEncoder().encode(key), cards, prompts, keep };
 }

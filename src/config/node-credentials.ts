@@ -40,11 +40,10 @@ export function readNodeCredentials({ flags, environment, readFile }: SettingSou
     throw new ConfigError(`--token-file: ${tokenFile} must contain exactly one token, without quotes or other text.`);
   /** Reads a file and checks that it is PEM, because Windows exports certificates as DER by default. */
   const readPem = (name: string, file: string): string => {
-    const text = readFlagFile(name, file, readFile);
+    const derHint = 'To convert a DER certificate, run `openssl x509 -inform der -in FILE`.';
+    const text = readFlagFile(name, file, readFile, derHint);
     if (text.includes('-----BEGIN ')) return text;
-    throw new ConfigError(
-      `--${name}: ${file} is not a PEM file (it has no -----BEGIN line). To convert a DER certificate, run \`openssl x509 -inform der -in FILE\`.`,
-    );
+    throw new ConfigError(`--${name}: ${file} is not a PEM file (it has no -----BEGIN line). ${derHint}`);
   };
   const readCertificateFile = (name: string): string => readPem('certificate', join(certificateDir ?? '', name));
   return {

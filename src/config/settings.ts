@@ -9,6 +9,7 @@
  * starts after an upgrade. It is rejected only if it would expose or lose data.
  */
 import { findNearestName } from '../common/nearest-name.ts';
+import { TextEncodingError } from '../platform/text-file.ts';
 import { type JsonDocument, readJson } from './json-text.ts';
 import { diagnoseScalar, jsonToSettingText, type SettingSyntax, stripComments, stripQuotes } from './setting-text.ts';
 
@@ -115,6 +116,7 @@ export function readSettings<Table extends Settings>(
   const names = Object.keys(table);
   const flagNames = fileSetting === undefined ? names : [...names, 'config'];
   rejectUnknownSettings(Object.keys(flags), flagNames, (name) => `--${name}`, '');
+  rejectMarkedVariable(sources.environment);
 
   const configPath = fileSetting && readSetting('config', fileSetting, sources, [])?.value;
   const fileInputs = configPath === undefined ? null : readFileInputs(table, configPath, readFile);
@@ -133,6 +135,18 @@ export function readSettings<Table extends Settings>(
       warn?.(`--${name}${origins[name]} has no effect with --${disabledBy}.`);
   }
   return { values: values as SettingValues<Table>, origins };
+}
+
+/**
+ * The first variable of an environment file may start with the file's byte order mark. Nothing would find it under that
+ * name, which could disable authentication, or select other credentials for the bucket.
+ */
+function rejectMarkedVariable(environment: SettingSources['environment']): void {
+  const name = Object.keys(environment).find((variable) => variable.startsWith('\uFEFF'));
+  if (name !== undefined)
+    throw new ConfigError(
+      `The name of the variable ${name.slice(1)} starts with a byte order mark. Save its file as UTF-8 without one.`,
+    );
 }
 
 /** One occurrence of a setting in a source. */
@@ -239,13 +253,9 @@ function readFileInputs(
   return inputs;
 }
 
-/**
- * Reads the environment variable of a setting. Also tries the name with a leading byte order mark, which the first
- * variable of an environment file may have.
- */
 function readVariable(environment: SettingSources['environment'], name: string): string | undefined {
   const variable = toVariableName(name);
-  const text = environment[variable] ?? environment[`\uFEFF${variable}`];
+  const text = environment[variable];
   // A Kubernetes service named `quorate-tempo` causes QUORATE_TEMPO_PORT to be set to a URL in every container.
   return isKubernetesVariable(variable, text) ? undefined : text;
 }
@@ -257,6 +267,7 @@ function readVariable(environment: SettingSources['environment'], name: string):
 export function describeFileError(error: unknown): string {
   const { code, message } = error as NodeJS.ErrnoException;
   if (code !== undefined) return `cannot be read (${code})`;
+  if (error instanceof TextEncodingError) return error.problem;
   return `is invalid (${error instanceof SyntaxError ? `JSON syntax error at ${message}` : message})`;
 }
 
@@ -297,11 +308,20 @@ export function rejectOrphanFlags<Values>(
     throw new ConfigError(`--${orphanFlag} requires --${requiredFlag}. Specify --${requiredFlag} ${hint}.`);
 }
 
-/** Returns the trimmed text of the file that a flag names. Throws ConfigError. */
-export function readFlagFile(flag: string, path: string, readFile: SettingSources['readFile']): string {
+/**
+ * Returns the trimmed text of the file that a flag names. Throws ConfigError.
+ * @param binaryHint a sentence of advice for a file that may not be text at all
+ */
+export function readFlagFile(
+  flag: string,
+  path: string,
+  readFile: SettingSources['readFile'],
+  binaryHint = '',
+): string {
   try {
     return readFile(path).trim();
   } catch (error) {
+    if (error instanceof TextEncodingError) throw new ConfigError(`--${flag}: ${error.message}. ${binaryHint}`.trim());
     throw new ConfigError(
       `--${flag}: failed to read ${path} (${(error as Error).message}). Check the path and its permissions.`,
     );
@@ -346,8 +366,8 @@ export function describeUnknownVariables(
   const knownNames = settingNames.map(toVariableName);
   const unknownNames = Object.keys(environment).filter(
     (name) =>
-      /^\s*(?:export\s+)?QUORATE[-_.]/i.test(name) &&
-      !knownNames.includes(name.replace(/^\uFEFF/, '')) &&
+      /^[ \t]*(?:export\s+)?QUORATE[-_.]/i.test(name) &&
+      !knownNames.includes(name) &&
       !isKubernetesVariable(name, environment[name]),
   );
   return unknownNames.map((name) => {

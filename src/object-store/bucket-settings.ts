@@ -3,6 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
 import { partition } from '@aws-sdk/core/client';
 import { toError } from '../common/errors.ts';
+import { decodePemFile } from '../platform/text-file.ts';
 import { type AwsConfig, warnAboutAwsSetting } from './aws-config.ts';
 import { ObjectStoreError } from './object-store.ts';
 
@@ -35,9 +36,11 @@ export function resolveBucketSettings(bucket: string, config: AwsConfig): Bucket
 export async function readCaBundle(config: AwsConfig): Promise<string | null> {
   const path = readSetting(config, 'ca_bundle');
   if (path === undefined) return null;
-  return readFile(path, 'utf8').catch((error: unknown) => {
-    throw new ObjectStoreError(`failed to read AWS_CA_BUNDLE: ${toError(error).message}`);
-  });
+  return readFile(path)
+    .then((bytes) => decodePemFile(bytes, path))
+    .catch((error: unknown) => {
+      throw new ObjectStoreError(`failed to read AWS_CA_BUNDLE: ${toError(error).message}`);
+    });
 }
 
 /** Reads a setting that is `AWS_NAME` in the environment and `name` in a profile. */

@@ -5,6 +5,7 @@
 import { readFile } from 'node:fs/promises';
 import { Readable } from 'node:stream';
 import { toError } from '../common/errors.ts';
+import { decodeTextFile } from '../platform/text-file.ts';
 import { type AwsConfig, normalizeValue } from './aws-config.ts';
 import { maskSecrets } from './bucket-errors.ts';
 import { StoreUnreachableError } from './object-store.ts';
@@ -81,7 +82,7 @@ function describeFailure(error: unknown): string {
 }
 
 async function readToken(path: string, secrets: string[]): Promise<string> {
-  const token = normalizeValue(await readFile(path, 'utf8'));
+  const token = normalizeValue(decodeTextFile(await readFile(path), path));
   if (token === undefined) throw new Error(`${path} is empty`);
   secrets.push(token);
   return token;

@@ -27,12 +27,8 @@ const auth = writeAuthFile(join(directory, 'auth.json'), {
 let node: TestNode;
 
 beforeAll(async () => {
-  // As Windows PowerShell saves it.
-  writeFileSync(
-    teamSettings,
-    `\uFEFF${JSON.stringify({ ...common, tenants: [{ name: 'prod', ...prod }] })}\r\n`,
-    'utf16le',
-  );
+  // As Windows editors save it.
+  writeFileSync(teamSettings, `\uFEFF${JSON.stringify({ ...common, tenants: [{ name: 'prod', ...prod }] })}\r\n`);
   node = await TestNode.start({ auth, teamSettings });
 });
 afterAll(() => node.stop());

@@ -33,7 +33,7 @@ test('parses tokens, certificates, roles and rate limits', () => {
 
 test('accepts unambiguous variants: `sha256sum` output, plain numbers, and a string instead of a list', () => {
   const tokens = [{ name: 'a', sha256: `${hashA}  -\n`, roles: 'Read, write', services: 'cart', bytesPerSecond: 5e6 }];
-  expect(parseAuthFile(`\uFEFF${JSON.stringify({ tokens })}`)).toEqual(
+  expect(parseAuthFile(JSON.stringify({ tokens }))).toEqual(
     parse({ name: 'a', sha256: hashA, roles: ['read', 'write'], services: ['cart'], bytesPerSecond: '5MB' }),
   );
 });

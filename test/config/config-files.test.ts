@@ -32,12 +32,17 @@ async function startWith(flag: (typeof flags)[number], content: Uint8Array | nul
   return stderr.trim().replace(`--${flag}: ${path}`, 'FILE');
 }
 
-test('every file may be UTF-16 with comments and trailing commas, and a syntax error names its line', async () => {
-  const content = Buffer.from('\ufeff{\r\n// a comment\r\n"list": [1, 2,],\r\n"key": hunter2\r\n}', 'utf16le');
+test('every file may have a byte order mark, comments and trailing commas, and a syntax error names its line', async () => {
+  const content = Buffer.from('\ufeff{\r\n// a comment\r\n"list": [1, 2,],\r\n"key": hunter2\r\n}');
   const errors = await Promise.all(flags.map((flag) => startWith(flag, content)));
   expect(errors).toEqual(flags.map(() => errors[0]));
   expect(errors[0]).toMatch(/^FILE is invalid \(JSON syntax error at line 4: /);
   expect(errors[0]).not.toContain('hunter2');
+});
+
+deepTest('a file in another encoding gives the same error for every flag', async () => {
+  for (const flag of flags)
+    expect(await startWith(flag, Buffer.from('{}', 'utf16le'))).toMatch(/^FILE is not UTF-8 text: save it as UTF-8/);
 });
 
 deepTest('a missing file gives the same error for every flag', async () => {

@@ -35,6 +35,6 @@ test('parses any valid JSON object or array, and finds the line of each value', 
       expect(readJson(JSON.stringify(value, null, 2)).value).toEqual(JSON.parse(JSON.stringify(value)));
     }),
   );
-  const { findLine } = readJson('\uFEFF{\n"tokens": [\n{"name": "a"},\n{\n"name": "b"}]}');
+  const { findLine } = readJson('{\n"tokens": [\n{"name": "a"},\n{\n"name": "b"}]}');
   expect(['tokens[1].name', 'tokens[1].absent', 'tokens', 'other'].map(findLine)).toEqual([5, 4, 2, 1]);
 });

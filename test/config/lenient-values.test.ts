@@ -45,8 +45,8 @@ describe('environment variables', () => {
     expect(withVariables(empty)).toEqual(withVariables({}));
   });
 
-  test('ignores a byte order mark before the first variable name', () => {
-    expect(withVariables({ '\uFEFFQUORATE_RETENTION': '7d' }).retention.ageMs).toBe(7 * dayMs);
+  test.each(['QUORATE_AUTH', 'AWS_PROFILE'])('rejects a byte order mark before the name %s', (name) => {
+    expect(() => withVariables({ [`\uFEFF${name}`]: 'a' })).toThrow(`${name} starts with a byte order mark`);
   });
 
   test.each(['tempo', 'jaeger', 'zipkin'])(
@@ -89,7 +89,7 @@ describe('the --config file', () => {
     },
   ])('accepts %j', (file) => {
     const plain = { ...requiredFlags, 'service-graph': 'true', 'events-max': '7' };
-    expect(withFile(`\uFEFF${JSON.stringify(file)}`)).toEqual(withFlags(plain));
+    expect(withFile(JSON.stringify(file))).toEqual(withFlags(plain));
   });
 
   test.each([

@@ -78,6 +78,7 @@ A value that was probably meant differently causes a warning that names its flag
 
 | Input | Result |
 | --- | --- |
+| A text file | It must be UTF-8, with or without a byte order mark. In an environment file, the mark can become part of the first variable's name, which is an error. |
 | A list | Separate the items with commas. In the configuration file, you can also use an array. |
 | Quotes around a value | They are removed. Quotes within free text (\`--where\` and \`--ticket\`) are kept. |
 | A space and \`#\` in a variable | The rest of the line is a comment. If it could be part of the value, Quorate warns. |

@@ -19,8 +19,7 @@ const fieldNames: Readonly<Record<string, 'user' | 'password' | 'token'>> = {
 
 /** Error messages never quote the content of the file. */
 export function parseNatsCredentials(text: string): Authenticator {
-  // Editors may add a byte order mark and CRLF line endings.
-  const content = text.replace(/^\uFEFF/, '').replaceAll('\r\n', '\n');
+  const content = text.replaceAll('\r\n', '\n');
   if (/^-{3,}BEGIN /m.test(content)) return credsAuthenticator(Buffer.from(`${content.trimEnd()}\n`));
   const lines = content
     .split('\n')

@@ -1,6 +1,6 @@
 /**
- * Normalizes the bytes of an input file: decompresses gzip and zstd, converts UTF-16 to UTF-8, and drops a byte order
- * mark. For a truncated file, it yields everything before the truncation, and then throws SourceError.
+ * Decompresses an input file that uses gzip or zstd. For a truncated file, it yields everything before the truncation,
+ * and then throws SourceError.
  */
 import { PassThrough, Readable, type Transform } from 'node:stream';
 import { finished } from 'node:stream/promises';
@@ -48,29 +48,7 @@ export async function* decodeInput(rawChunks: Chunks, depth = 0): AsyncGenerator
   const unsupportedFormat = unsupportedFormats.find(([magic]) => startsWithHex(prefix, magic));
   if (unsupportedFormat !== undefined) throw new SourceError(unsupportedFormat[1]);
   if (prefix.toString('latin1', 257, 262) === 'ustar') throw new SourceError('is a tar archive: extract it first');
-  const encoding = detectUtf16(prefix);
-  if (encoding === null) {
-    let bomBytes = startsWithHex(prefix, 'efbbbf') ? 3 : 0;
-    for await (const chunk of stream) {
-      yield chunk.subarray(bomBytes);
-      bomBytes = 0;
-    }
-    return;
-  }
-  const decoder = new TextDecoder(encoding);
-  for await (const chunk of stream) yield Buffer.from(decoder.decode(chunk, { stream: true }));
-  yield Buffer.from(decoder.decode());
-}
-
-/**
- * PowerShell writes UTF-16 with a byte order mark, and other programs without one. JSON starts with ASCII, so the
- * position of the zero bytes reveals the encoding.
- */
-function detectUtf16(prefix: Buffer): 'utf-16le' | 'utf-16be' | null {
-  if (startsWithHex(prefix, 'fffe') || /^[[{\s]\0[^\0]\0/.test(prefix.toString('latin1', 0, 4))) return 'utf-16le';
-  return startsWithHex(prefix, 'feff') || /^\0[[{\s]\0[^\0]\0[^\0]\0/.test(prefix.toString('latin1', 0, 7))
-    ? 'utf-16be'
-    : null;
+  yield* stream;
 }
 
 /** Returns the first bytes of a stream as `prefix`, and the whole stream, including those bytes, as `stream`. */

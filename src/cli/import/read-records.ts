@@ -22,6 +22,7 @@ export interface InputRecord {
   readonly problem: string | null;
 }
 
+const formatHint = 'expected protobuf or JSON. If it is JSON, save it as UTF-8';
 const lengthPrefixBytes = 4;
 /**
  * Four newlines or tabs, with which JSON may start, exceed this limit when read as a length prefix, so they are not
@@ -37,7 +38,7 @@ const firstFieldTag = makeTag(1, wireTypes.bytes);
 
 export async function* readRecords(chunks: AsyncIterable<Buffer>): AsyncGenerator<InputRecord, void, undefined> {
   const { prefix, stream } = await peek(chunks);
-  const text = prefix.toString('latin1');
+  const text = new TextDecoder().decode(prefix);
   if (isFramed(prefix)) yield* readFramedMessages(new ChunkReader(stream));
   else if (jsonStartPattern.test(text) || /^[\s\0]*$/.test(text)) yield* readJsonRecords(stream);
   else if (prefix[0] === firstFieldTag) yield* readMessageFields(new ChunkReader(stream));
@@ -49,7 +50,7 @@ export async function* readRecords(chunks: AsyncIterable<Buffer>): AsyncGenerato
     throw new SourceError(
       'is a log with OTLP JSON in its lines: remove the text before each `{`, for example with `grep -o "{.*"`',
     );
-  else throw new SourceError('is not in a supported format: expected JSON or protobuf');
+  else throw new SourceError(`is not in a supported format: ${formatHint}`);
 }
 
 async function* readJsonRecords(chunks: AsyncIterable<Buffer>): AsyncGenerator<InputRecord, void, undefined> {
@@ -123,7 +124,7 @@ async function* readMessageFields(reader: ChunkReader): AsyncGenerator<InputReco
     if (tag === tempoStatusTag && value === 1)
       yield { format: 'protobuf', bytes: Buffer.alloc(0), location, problem: tempoTruncationMessage };
     if (sizeBytes == null || sizeBytes > maxRecordBytes)
-      throw new SourceError(`is not in a supported format (${location})`);
+      throw new SourceError(`is not in a supported format (${location}): ${formatHint}`);
     const content = await reader.read(sizeBytes);
     const problem = content.length < sizeBytes ? 'the file ends in the middle of a message' : null;
     if (tag === firstFieldTag)

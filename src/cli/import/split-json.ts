@@ -28,10 +28,10 @@ const boundaryPattern = /\n(?=[[{])|\{"resourceSpans"/g;
 const [quote, backslash, newline, space] = [0x22, 0x5c, 0x0a, 0x20];
 const [openBrace, closeBrace, openBracket, closeBracket] = [0x7b, 0x7d, 0x5b, 0x5d];
 /**
- * The bytes allowed between values: whitespace, commas, the record separator of JSON text sequences, and the NUL bytes
- * of a file that was truncated while it was being written.
+ * The bytes allowed between values: whitespace, commas, the record separator of JSON text sequences, the NUL bytes of a
+ * file that was truncated while it was being written, and those of the byte order mark.
  */
-const separators = [0, 0x09, 0x0a, 0x0d, 0x1e, 0x20, 0x2c];
+const separators = [0, 0x09, 0x0a, 0x0d, 0x1e, 0x20, 0x2c, 0xef, 0xbb, 0xbf];
 const separatorTable = Uint8Array.from({ length: 256 }, (_, byte) => Number(separators.includes(byte)));
 /** Longer than any key in `listKeys` or `wrapperKeys`. */
 const maxKeyBytes = 64;

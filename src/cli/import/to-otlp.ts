@@ -21,6 +21,7 @@ import { noSpanLimits } from '../../otlp/span-limits.ts';
 import { WireError, WireReader } from '../../otlp/wire.ts';
 import { writeObject } from '../../otlp/write-object.ts';
 import { runSync } from '../../platform/executor.ts';
+import { decodeTextFile } from '../../platform/text-file.ts';
 import { isMarkedTruncated, type JaegerSpan, type JaegerTrace, convertJaegerTrace } from './jaeger-traces.ts';
 import type { InputRecord } from './read-records.ts';
 import { encodeNumberedRecords, tryTranslateLogs } from './log-exports.ts';
@@ -95,8 +96,18 @@ export function translateRecords(records: readonly InputRecord[]): TranslatedRec
     ? tryDecodeOtlpJson(Buffer.concat([Buffer.from('{"resourceSpans":['), text, Buffer.from(']}')]))
     : null;
   return toTranslation(
-    otlp === null ? translateJsonValues(parseJsonLossless(`[${text.toString()}]`) as JsonValue[], state) : [otlp],
+    otlp === null ? translateJsonValues(parseJsonLossless(`[${decodeRecords(text)}]`) as JsonValue[], state) : [otlp],
   );
+}
+
+/** Decodes records and not whole files, because a line that was cut within a character must not end the import. */
+function decodeRecords(bytes: Buffer): string {
+  try {
+    return decodeTextFile(bytes);
+  } catch (error) {
+    // A crash can leave NUL bytes in a file of any encoding.
+    throw new RecordError(bytes.includes(0) ? 'invalid JSON (it contains NUL bytes)' : (error as Error).message);
+  }
 }
 
 /** The fast path. Returns null unless the text is strictly valid OTLP JSON, and names no tenant. */

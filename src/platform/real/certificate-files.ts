@@ -12,7 +12,7 @@ import type { Logger } from '../../common/logger.ts';
 import { dayMs } from '../../common/units.ts';
 import { listSubjectAltNames, formatCertificateNames, keyUsageOids } from '../certificates.ts';
 import type { Clock } from '../clock.ts';
-import { decodeTextFile } from '../text-file.ts';
+import { decodePemFile } from '../text-file.ts';
 
 const reloadIntervalMs = 10_000;
 /** How long before its certificate expires the node logs a warning. */
@@ -166,10 +166,13 @@ export class CertificateFiles {
 /** Reads the files and checks that they are consistent. Throws an error that names the invalid file. */
 async function readFiles({ directory, trustMode, node }: CertificateFilesOptions): Promise<PemFiles> {
   const readPem = (name: string): Promise<string> =>
-    readFile(join(directory, name)).then(decodeTextFile, (error: unknown) => {
-      const { code } = error as NodeJS.ErrnoException;
-      throw new Error(`${join(directory, name)} ${code === 'ENOENT' ? 'is missing' : `cannot be read (${code})`}`);
-    });
+    readFile(join(directory, name)).then(
+      (bytes) => decodePemFile(bytes, join(directory, name)),
+      (error: unknown) => {
+        const { code } = error as NodeJS.ErrnoException;
+        throw new Error(`${join(directory, name)} ${code === 'ENOENT' ? 'is missing' : `cannot be read (${code})`}`);
+      },
+    );
   const [cert, key] = await Promise.all([readPem('tls.crt'), readPem('tls.key')]);
   const chain = parseKeyPair(cert, key);
   if (trustMode === 'nobody') return { cert, key };

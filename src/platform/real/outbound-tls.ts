@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { createSecureContext, getCACertificates, type SecureContext } from 'node:tls';
 import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
-import { decodeTextFile } from '../text-file.ts';
+import { decodePemFile } from '../text-file.ts';
 import { parseCertificates, parseKeyPair, validateForPeers } from './certificate-files.ts';
 
 interface OutboundFiles {
@@ -67,11 +67,14 @@ export class OutboundTls {
 }
 
 const readOptionalFile = (path: string): Promise<string | undefined> =>
-  readFile(path).then(decodeTextFile, (error: unknown) => {
-    const { code } = error as NodeJS.ErrnoException;
-    if (code === 'ENOENT') return undefined;
-    throw new Error(`${path} cannot be read (${code})`);
-  });
+  readFile(path).then(
+    (bytes) => decodePemFile(bytes, path),
+    (error: unknown) => {
+      const { code } = error as NodeJS.ErrnoException;
+      if (code === 'ENOENT') return undefined;
+      throw new Error(`${path} cannot be read (${code})`);
+    },
+  );
 
 const readPemFiles = (directory: string): Promise<(string | undefined)[]> =>
   Promise.all(['ca.crt', 'tls.crt', 'tls.key'].map((name) => readOptionalFile(join(directory, name))));

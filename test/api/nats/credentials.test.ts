@@ -7,7 +7,7 @@ const login = { user: 'shipper', pass: 'green-harbour' };
 test.each([
   ['shipper:green-harbour', login],
   ['shipper:green-harbour\r\n', login],
-  ['\uFEFFshipper: green-harbour\n\n', login],
+  ['shipper: green-harbour\n\n', login],
   ['shipper\ngreen-harbour\n', login],
   ['{"user":"shipper","password":"green-harbour"}', login],
   [

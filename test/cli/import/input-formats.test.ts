@@ -100,7 +100,6 @@ async function read(file: Uint8Array | string, chunkBytes = 1_000): Promise<Read
   return result;
 }
 
-const utf16be = Buffer.from(text, 'utf16le').swap16();
 /** Tempo uses the standard protobuf JSON mapping, which encodes IDs in base64. */
 const tempo = JSON.stringify({
   trace: exports[0],
@@ -114,9 +113,7 @@ test.each<[string, Uint8Array | string]>([
   ['JSON Lines', text],
   ['CRLF line endings with a byte order mark', `\uFEFF${text.replaceAll('\n', '\r\n')}`],
   ['JSON Lines without a final newline', text.trimEnd()],
-  ['UTF-16 with a byte order mark', Buffer.from(`\uFEFF${text}`, 'utf16le')],
-  ['UTF-16 without a byte order mark', Buffer.from(text, 'utf16le')],
-  ['big-endian UTF-16', utf16be],
+  ['concatenated files with byte order marks', lines.map((line) => `\uFEFF${line}`).join('')],
   ['pretty-printed JSON values', exports.map((body) => JSON.stringify(body, null, 2)).join('\n')],
   ['a JSON array', JSON.stringify(exports, null, 1)],
   ['a file with leading zeros left by log rotation', `${'\0'.repeat(9_999)}${text}`],
@@ -313,7 +310,7 @@ test.each<[string, Uint8Array | string, number, readonly string[]]>([
     ['is an HTML page, possibly a sign-in page: save the API response instead'],
   ],
   ['a ZIP archive', 'PK\u0003\u0004...', 0, ['is a ZIP archive: extract it first']],
-  ['a CSV file', 'trace,ms\n1,2\n', 0, ['is not in a supported format: expected JSON or protobuf']],
+  ['a CSV file', 'trace,ms\n1,2\n', 0, [containing('is not in a supported format')]],
   ['null', 'null', 0, ['line 1: not a JSON trace']],
   ['unrelated JSON', '{"name":"quorate"}', 0, ['line 1: unsupported trace format with the fields name']],
   [
@@ -336,6 +333,25 @@ test.each<[string, Uint8Array | string, number, readonly string[]]>([
     expect(result.problems).toEqual(problems);
     expect(result.spans).toHaveLength(spans);
   }
+});
+
+test.each([
+  ['UTF-16', Buffer.from(`\uFEFF${text}`, 'utf16le')],
+  ['UTF-16 without a byte order mark', Buffer.from(text, 'utf16le')],
+  ['big-endian UTF-16', Buffer.from(text, 'utf16le').swap16()],
+  ['UTF-16 that starts with an empty line', Buffer.from(`\n${text}`, 'utf16le')],
+  ['Latin-1', Buffer.from(JSON.stringify([{ ...zipkin[0], name: 'café' }]), 'latin1')],
+])('rejects JSON in %s, and asks for UTF-8', async (_, file) => {
+  const { spans, problems } = await read(file);
+  expect(spans).toEqual([]);
+  expect(problems.at(-1)).toContain('save it as UTF-8');
+});
+
+test('skips only the line that was cut within a character', async () => {
+  const cutLine = Buffer.from('{"resourceSpans":[{"schemaUrl":"é').subarray(0, -1);
+  const { spans, problems } = await read(Buffer.concat([cutLine, Buffer.from(`\n${text}`)]));
+  expect(spans).toEqual((await read(text)).spans);
+  expect(problems).toEqual([containing('truncated')]);
 });
 
 test('decodes everything before the truncation in a nested gzip file', async () => {

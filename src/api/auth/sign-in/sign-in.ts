@@ -11,7 +11,7 @@ import { ConfigError, type Warn } from '../../../config/settings.ts';
 import { QuorateError } from '../../../common/errors.ts';
 import type { Logger } from '../../../common/logger.ts';
 import type { Clock } from '../../../platform/clock.ts';
-import { decodeTextFile } from '../../../platform/text-file.ts';
+import { decodeTextFile, TextEncodingError } from '../../../platform/text-file.ts';
 import type { UserResolver, User } from '../users.ts';
 import { readCookie, getCookieNames } from './cookies.ts';
 import { Issuer } from './issuer.ts';
@@ -77,8 +77,10 @@ export class SignInService implements UserResolver {
   /** Returns true if a secret file has changed or is unreadable. In the latter case, `load` reports the error. */
   async hasChanged(): Promise<boolean> {
     const changeChecks = [...this.#secrets].map(async ([path, previousContent]) => {
-      const currentContent = await readFile(path).catch(() => null);
-      return currentContent === null || decodeTextFile(currentContent).trim() !== previousContent;
+      const currentContent = await readFile(path)
+        .then(decodeTextFile)
+        .catch(() => null);
+      return currentContent?.trim() !== previousContent;
     });
     return (await Promise.all(changeChecks)).includes(true);
   }
@@ -166,10 +168,11 @@ export class SignInService implements UserResolver {
 /** Reads a secret file, and records its content in `secrets`. Throws `ConfigError`. */
 function readSecret(path: string, settingName: string, secrets?: Secrets): string {
   try {
-    const secret = decodeTextFile(readFileSync(path)).trim();
+    const secret = decodeTextFile(readFileSync(path), path).trim();
     secrets?.set(path, secret);
     return secret;
   } catch (error) {
+    if (error instanceof TextEncodingError) throw new ConfigError(`${settingName} ${error.message}`);
     throw new ConfigError(`${settingName} cannot be read (${String((error as NodeJS.ErrnoException).code)})`);
   }
 }

@@ -147,11 +147,11 @@ function describeGuarantee(provenParts: readonly ProvenPart[], checkpoints: read
 }
 
 async function readAndDecode<Value>(path: string, decode: (text: string) => Value): Promise<Value> {
-  const text = await readFile(path).then(decodeTextFile, (error: unknown) => {
+  const bytes = await readFile(path).catch((error: unknown) => {
     throw new CommandError(`failed to read ${path}: ${toError(error).message}`);
   });
   try {
-    return decode(text);
+    return decode(decodeTextFile(bytes));
   } catch (error) {
     throw new CommandError(`invalid file ${path}: ${toError(error).message}`);
   }

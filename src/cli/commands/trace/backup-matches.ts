@@ -1,5 +1,4 @@
 /** Adds the matches in backups to those that a deletion has found in the cluster. */
-import { readFileSync } from 'node:fs';
 import { parseDeletionCondition } from '../../../api/parameters/deletion-request.ts';
 import type { DeletionGap, DeletionPreview } from '../../../common/api-types.ts';
 import { limits } from '../../../common/limits.ts';
@@ -15,6 +14,7 @@ import { readBackup } from '../../backup/open-backup.ts';
 import { getSelectedTenants } from '../../client/credentials.ts';
 import { fetchResponse } from '../../client/fetch-json.ts';
 import { CommandError } from '../../command.ts';
+import { readTextFile } from '../../files.ts';
 
 export interface TenantMatches {
   /** Null leaves the choice to `--tenant` and the server. */
@@ -44,10 +44,7 @@ export async function addBackupMatches(
 ): Promise<{ readonly searches: readonly TenantMatches[]; readonly gaps: readonly DeletionGap[] }> {
   const criteria = parseDeletionCondition(body, startMs);
   assertSearchable(criteria.query);
-  const hashKey =
-    keyPath === null
-      ? null
-      : Buffer.from(readFlagFile('redact-key-file', keyPath, (path) => readFileSync(path, 'utf8')));
+  const hashKey = keyPath === null ? null : Buffer.from(readFlagFile('redact-key-file', keyPath, readTextFile));
   const searches = new Map(
     clusterSearches.map((search) => [search.tenant ?? search.preview.tenants?.[0] ?? defaultTenant, search]),
   );
