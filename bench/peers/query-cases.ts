@@ -239,7 +239,7 @@ class QueryCaseFactory {
       const method = labels.find(({ key }) => key === attribute)?.value.stringValue ?? 'nil';
       return [method === 'nil' ? '' : method, value * scale] as const;
     });
-    const partial = headers['quorate-partial'];
+    const partial = headers['quorate-gaps'];
     return { values: new Map(values), caveat: partial === undefined ? undefined : `partial: ${String(partial)}` };
   }
 

@@ -76,18 +76,3 @@ export function listSkippedFiles(error: unknown): readonly FileFault[] {
   const skippedFiles = error instanceof QuorateError ? error.details['skippedFiles'] : undefined;
   return Array.isArray(skippedFiles) ? (skippedFiles as readonly FileFault[]) : [];
 }
-
-/** The value of the `Quorate-Skipped-Files` header: `NAME; problem=corrupt, …`, for the first few files. */
-export const formatSkippedHeader = (faults: readonly FileFault[]): string =>
-  faults
-    .slice(0, maxListedFiles)
-    .map(({ name, problem }) => `${name}; problem=${problem}`)
-    .join(', ');
-
-export function parseSkippedHeader(value: string | null | undefined): readonly FileFault[] {
-  return Array.from(value?.matchAll(/([^\s,;]+); problem=(\w+)/g) ?? [], ([, name = '', reported]) => ({
-    name,
-    problem: fileProblems.find((problem) => problem === reported) ?? 'unreadable',
-    reason: '',
-  }));
-}

@@ -16,14 +16,22 @@ import {
   toFaultGaps,
   undecidedGap,
 } from './gaps.ts';
-import {
-  formatLegacyGapHeaders,
-  getHeaderText,
-  parseLegacyGapHeaders,
-  type ResponseHeaders,
-} from './legacy-gap-headers.ts';
 
 export const gapsHeader = 'quorate-gaps';
+/**
+ * Repeats the members of the `unreplicated` gaps. In release 1.2.0, `quorate trace get` reads only this header of a 404
+ * response, and a gateway adds the members that it has skipped only to this header.
+ */
+const unsettledHeader = 'quorate-unsettled';
+
+/** The headers of either `fetch` or `node:http`. */
+export type ResponseHeaders = Headers | Readonly<Record<string, string | number | readonly string[] | undefined>>;
+
+const isFetchHeaders = (headers: ResponseHeaders): headers is Headers => typeof headers.get === 'function';
+
+/** Returns the items of a comma-separated header, or none if it is absent. */
+export const listHeaderItems = (headers: ResponseHeaders, name: string): string[] =>
+  String((isFetchHeaders(headers) ? headers.get(name) : headers[name]) ?? '').match(/[^\s,][^,]*/g) ?? [];
 
 /** Slashes and equals signs are unambiguous in a value, and keep the names of archive files readable. */
 const encodeValue = (value: string): string => value.replaceAll(/[^/=]+/g, encodeURIComponent);
@@ -78,16 +86,23 @@ function formatItems(gaps: readonly Gap[]): string[] {
   return [...new Set(gaps.filter((gap) => !unlisted.has(gap)).map(formatItem))];
 }
 
-/** Returns `Quorate-Gaps` for `gaps`, and the headers of 1.0.0 for `legacyGaps`. */
-export const formatGapHeaders = (gaps: readonly Gap[], legacyGaps = gaps): Record<string, string> => ({
-  ...(gaps.length > 0 && { [gapsHeader]: formatItems(gaps).join(', ') }),
-  ...formatLegacyGapHeaders(legacyGaps),
-});
-
-export function parseGapHeaders(headers: ResponseHeaders): Gap[] {
-  const items = getHeaderText(headers, gapsHeader).match(/[^\s,][^,]*/g);
-  return items === null ? parseLegacyGapHeaders(headers) : items.map(parseItem);
+export function formatGapHeaders(gaps: readonly Gap[]): Record<string, string> {
+  const members = selectGaps(gaps, 'unreplicated').map(({ member }) => member);
+  return {
+    ...(gaps.length > 0 && { [gapsHeader]: formatItems(gaps).join(', ') }),
+    ...(members.length > 0 && { [unsettledHeader]: members.join(', ') }),
+  };
 }
+
+export const parseGapHeaders = (headers: ResponseHeaders): readonly Gap[] =>
+  mergeGaps(
+    listHeaderItems(headers, gapsHeader).map(parseItem),
+    listHeaderItems(headers, unsettledHeader).map((member) => ({ kind: 'unreplicated', member })),
+  );
+
+/** Returns the headers that report `gaps` in addition to those that `headers` already report. */
+export const extendGapHeaders = (headers: ResponseHeaders, gaps: readonly Gap[]): Record<string, string> =>
+  formatGapHeaders(mergeGaps(parseGapHeaders(headers), gaps));
 
 /** Returns the cells that did not respond, which excludes those in the state `gone`. */
 export const listMissingCells = (headers: ResponseHeaders): string[] =>
@@ -95,24 +110,21 @@ export const listMissingCells = (headers: ResponseHeaders): string[] =>
 
 /** The gaps at the end of a body. A streamed response can discover some after it has sent its headers. */
 export interface GapFields {
-  /** All gaps of the response. Releases up to 1.0.0 send only the other fields. */
+  /** All gaps of the response. */
   readonly gaps?: readonly string[];
-  readonly expired?: true;
-  readonly lost?: true;
   readonly skippedFiles?: readonly FileFault[];
 }
 
-export const formatGapFields = (gaps: readonly Gap[]): GapFields => ({
+/** In release 1.2.0, `quorate import` and the web UI read only `expired`, and would miss that gap without it. */
+export const formatGapFields = (gaps: readonly Gap[]): GapFields & { readonly expired?: true } => ({
   ...(gaps.length > 0 && { gaps: formatItems(gaps) }),
   ...(gaps.some(isPermanentGap) && { expired: true }),
-  ...(hasGap(gaps, 'lost') && { lost: true }),
   ...(hasGap(gaps, 'faulty-file') && { skippedFiles: listFaults(gaps) }),
 });
 
 /** Omits `more-pages`, so that the gaps of consecutive pages can be merged. The caller has the cursor instead. */
-export function parseGapFields({ gaps: items, expired, lost, skippedFiles = [] }: GapFields): readonly Gap[] {
-  const legacyGaps: Gap[] = expired === true ? [{ kind: lost === true ? 'lost' : 'expired' }] : [];
-  const gaps = items?.map(parseItem).filter(({ kind }) => kind !== 'more-pages') ?? legacyGaps;
+export function parseGapFields({ gaps: items = [], skippedFiles = [] }: GapFields): readonly Gap[] {
+  const gaps = items.map(parseItem).filter(({ kind }) => kind !== 'more-pages');
   // `skippedFiles` lists every file, with the reason for its fault.
   return mergeGaps(gaps, toFaultGaps(skippedFiles));
 }

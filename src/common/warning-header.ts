@@ -1,5 +1,5 @@
 /** `Quorate-Warnings` carries the warnings of a response whose body has no place for them. */
-import { getHeaderText, type ResponseHeaders } from './legacy-gap-headers.ts';
+import { listHeaderItems, type ResponseHeaders } from './gap-encoding.ts';
 
 const warningsHeader = 'quorate-warnings';
 /** By default, nginx rejects a response with more than 4 KiB of headers. */
@@ -17,4 +17,4 @@ export function formatWarningHeader(warnings: readonly string[]): Record<string,
 }
 
 export const parseWarningHeader = (headers: ResponseHeaders): string[] =>
-  Array.from(getHeaderText(headers, warningsHeader).match(/[^\s,][^,]*/g) ?? [], decodeURIComponent);
+  listHeaderItems(headers, warningsHeader).map(decodeURIComponent);

@@ -19,11 +19,6 @@ export interface CellConfig {
   readonly weight?: number;
 }
 
-/**
- * Cell names that are reserved, because the Quorate-Partial header lists these keywords alongside the names of cells
- * that did not respond.
- */
-const reservedNames = ['page', 'expired', 'search', 'time'];
 const weightRange = { min: 0.001, max: 1_000_000 };
 const example = '{"cells": [{"name": "a", "state": "write", "urls": ["http://10.0.0.1:4318"]}]}';
 
@@ -51,10 +46,8 @@ function decodeCells(value: unknown, warn: WarnAtPath): readonly CellConfig[] {
 
 function parseCell(value: unknown, path: string, warn: WarnAtPath): CellConfig {
   const { name, state, urls, weight } = expectObject(value, path, ['name', 'state', 'urls', 'weight']);
-  if (typeof name !== 'string' || !/^[\w.-]{1,63}$/.test(name) || reservedNames.includes(name))
-    throw new ConfigError(
-      `${path}.name must be 1 to 63 letters, digits, dots, dashes or underscores, and must not be one of ${reservedNames.join(', ')}`,
-    );
+  if (typeof name !== 'string' || !/^[\w.-]{1,63}$/.test(name))
+    throw new ConfigError(`${path}.name must be 1 to 63 letters, digits, dots, dashes or underscores`);
   const parsedState = cellStates.find((candidate) => candidate === String(state).trim().toLowerCase());
   if (parsedState === undefined) throw new ConfigError(`${path}.state must be one of ${cellStates.join(', ')}`);
   const addresses = expectList(urls, `${path}.urls`).map((url) =>

@@ -12,6 +12,8 @@
  */
 import { busyHeader } from '../api/http/error-responses.ts';
 import { QuorateError } from '../common/errors.ts';
+import { extendGapHeaders } from '../common/gap-encoding.ts';
+import type { Gap } from '../common/gaps.ts';
 import { limits } from '../common/limits.ts';
 import type { CellConfig, CellState } from '../config/cells-file.ts';
 import type { Random } from '../platform/random.ts';
@@ -60,11 +62,11 @@ const retryableStatuses: ReadonlySet<number> = new Set([502, 503, 504]);
 const shouldTryAnotherMember = ({ status, headers }: MemberResponse): boolean =>
   retryableStatuses.has(status) && headers[busyHeader] === undefined;
 
-/** Adds members to `Quorate-Unsettled`, which lists the nodes whose unreplicated spans may be missing. */
+/** Adds an `unreplicated` gap for each member that the read did not cover. */
 function withSkippedMembers(response: MemberResponse, memberIds: readonly string[]): MemberResponse {
   if (memberIds.length === 0) return response;
-  const ids = [response.headers['quorate-unsettled'] ?? [], memberIds].flat();
-  return { ...response, headers: { ...response.headers, 'quorate-unsettled': ids.join(', ') } };
+  const gaps = memberIds.map((member): Gap => ({ kind: 'unreplicated', member }));
+  return { ...response, headers: { ...response.headers, ...extendGapHeaders(response.headers, gaps) } };
 }
 
 /** The power of two choices: returns the less busy of two random candidates, or null if there are none. */
@@ -273,8 +275,8 @@ export class Cell {
    * itself. In AP mode, a span is initially stored only on the member that received it, so every ready member is
    * queried. If a member fails, another one is queried in its place, since most of its spans have been replicated.
    *
-   * AP mode must stay available, so a lookup does not wait for members that are not ready. Its responses list them in
-   * `Quorate-Unsettled` instead.
+   * AP mode must stay available, so a lookup does not wait for members that are not ready. Its responses report them as
+   * `unreplicated` gaps instead.
    */
   get lookupTargets(): readonly Pick<Cell, 'name' | 'request'>[] {
     if (!this.#isAp) return [this];

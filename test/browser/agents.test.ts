@@ -105,7 +105,7 @@ test('follows a span link from the producer to the consumer, and back', async ()
 
   // A search that timed out without a result does not prove that no span links to this one.
   await page.route('**/tempo/api/search?*', (route) =>
-    route.fulfill({ json: { traces: [] }, headers: { 'quorate-partial': 'time' } }),
+    route.fulfill({ json: { traces: [] }, headers: { 'quorate-gaps': 'not-searched; reason=time' } }),
   );
   await page.reload();
   expect(await page.getByRole('definition').filter({ hasText: 'No spans' }).textContent()).toContain('incomplete');

@@ -69,15 +69,15 @@ const createJsonTrace = (...numbers: number[]): object => ({
 
 /**
  * Creates a response with the numbered spans, and a link to the next page if `next` is given. `partial` is the
- * `quorate-partial` header, which lists why spans are missing: `page`, `expired`, or the name of an unavailable cell.
+ * `quorate-gaps` header, which lists why spans are missing.
  */
 function createPage(
   numbers: readonly number[],
   next?: string,
-  partial = next === undefined ? undefined : 'page',
+  partial = next === undefined ? undefined : 'more-pages',
 ): MockResponse {
   const pagingHeaders = {
-    ...(partial === undefined ? {} : { 'quorate-partial': partial }),
+    ...(partial === undefined ? {} : { 'quorate-gaps': partial }),
     ...(next === undefined ? {} : { link: `<${next}>; rel="next"` }),
   };
   const body = numbers.length === 0 ? new Uint8Array(0) : encodeSpansAsExport(...numbers.map(encodeSpan));
@@ -120,9 +120,9 @@ describe('quorate trace get', () => {
 
   it.each(
     sampleCases(3, [
-      ['the first page', ['page, expired', 'page', undefined]],
-      ['a middle page', ['page', 'page,expired', undefined]],
-      ['the last page', ['page', 'page', 'expired']],
+      ['the first page', ['more-pages, expired', 'more-pages', undefined]],
+      ['a middle page', ['more-pages', 'more-pages,expired', undefined]],
+      ['the last page', ['more-pages', 'more-pages', 'expired']],
     ]),
   )('merges the pages of a partly expired trace, and reports the expiry flagged on %s', async (_, partial) => {
     const path = `/api/v1/traces/${traceId}?after=`;
@@ -147,7 +147,7 @@ describe('quorate trace get', () => {
   });
 
   it('prints the trace but exits with code 1 if a gateway left out a cell', async () => {
-    const { url } = await startMockNode(createPage([1], undefined, 'b'));
+    const { url } = await startMockNode(createPage([1], undefined, 'cell-unreachable; cell=b'));
     expect(await runCli(['trace', 'get', traceId, '--url', url, '--json', '--consistency', 'stale'])).toEqual({
       code: 1,
       stdout: `${JSON.stringify(createJsonTrace(1))}\n`,
@@ -157,7 +157,7 @@ describe('quorate trace get', () => {
 
   deepTest('a search also exits with code 1 if a gateway left out a cell', async () => {
     const body = Buffer.from(`${JSON.stringify({ searchedTo: null, next: null })}\n`);
-    const headers = { 'content-type': 'application/x-ndjson', 'quorate-partial': 'b' };
+    const headers = { 'content-type': 'application/x-ndjson', 'quorate-gaps': 'cell-unreachable; cell=b' };
     const { url } = await startMockNode({ status: 200, body, headers });
     expect(await runCli(['trace', 'search', 'error', '--url', url, '--json', '--consistency', 'stale'])).toEqual({
       code: 1,
@@ -190,9 +190,9 @@ describe('quorate trace get', () => {
     sampleCases(3, [
       ['omits the link to the next page', undefined],
       ['links to the same page again', `/api/v1/traces/${traceId}?after=7`],
-      ['omits the link on a partly expired page', undefined, 'page, expired'],
+      ['omits the link on a partly expired page', undefined, 'more-pages, expired'],
     ]),
-  )('fails if the node %s', async (_, next, partial: string = 'page') => {
+  )('fails if the node %s', async (_, next, partial: string = 'more-pages') => {
     const { url } = await startMockNode(createPage([1], next, partial));
     const { code, stdout, stderr } = await runCli(['trace', 'get', traceId, '--url', url]);
     expect({ code, stdout }).toEqual({ code: 1, stdout: '' });

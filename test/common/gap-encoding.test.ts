@@ -35,7 +35,14 @@ test('the header lists five faulty files, and the fields list all of them with t
   expect(parseGapFields(formatGapFields(gaps))).toEqual(gaps);
 });
 
-test('the headers and fields of 1.0.0 are still parsed', () => {
-  expect(parseGapHeaders({ 'quorate-partial': 'expired', 'quorate-lost': 'true' })).toEqual([{ kind: 'lost' }]);
-  expect(parseGapFields({ expired: true, lost: true })).toEqual([{ kind: 'lost' }]);
+test('a member that a 1.2.0 gateway names only in Quorate-Unsettled is a gap', () => {
+  expect(parseGapHeaders({ 'quorate-gaps': 'expired', 'quorate-unsettled': 'n3' })).toEqual([
+    { kind: 'expired' },
+    { kind: 'unreplicated', member: 'n3' },
+  ]);
+});
+
+test('writes the header and the field from which the commands of 1.2.0 read a gap', () => {
+  expect(formatGapHeaders([{ kind: 'unreplicated', member: 'n3' }])).toHaveProperty('quorate-unsettled', 'n3');
+  expect(formatGapFields([{ kind: 'lost' }])).toHaveProperty('expired', true);
 });

@@ -51,7 +51,7 @@ test('a node finds archived traces on an S3 server, by ID and with DuckDB', asyn
   onTestFinished(async () => node.stop());
   const [traceId = ''] = traceIds;
   const lookup = await fetch(`${node.url}/api/v1/traces/${traceId}`);
-  expect([lookup.status, lookup.headers.get('quorate-partial'), await lookup.text()]).toEqual([
+  expect([lookup.status, lookup.headers.get('quorate-gaps'), await lookup.text()]).toEqual([
     200,
     null,
     expect.stringContaining('step 1') as string,

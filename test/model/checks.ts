@@ -123,7 +123,7 @@ async function compareTrace(
       spans.some((span) => isCopyOf(copy, span)),
       `${lookup} returns span ${copy.spanId} of the tenant ${copy.tenant}, which was never sent or is not visible to ${client}`,
     );
-  const isPartial = response.headers['quorate-partial']?.includes('archive') === true;
+  const isPartial = /archive-unreachable|faulty-file/.test(String(response.headers['quorate-gaps']));
   let pending: string | null = null;
   for (const span of spans) {
     const [copy, duplicate] = served.filter((item) => isCopyOf(item, span));

@@ -54,7 +54,8 @@ export async function checkTrace(
       const mayBeQueued = signal === 'spans' && trace.tenant === natsTenant && !oracle.has(trace, 'lookedUp');
       const request = { client: trace.tenant, allowedStatus: 404, ...(node && { node }) };
       const { status, headers, body } = await limitLookups(() => deployment.send(path, request));
-      if (headers['quorate-partial']?.includes('archive')) throw new TransientError('the archive is unavailable');
+      if (/archive-unreachable|faulty-file/.test(String(headers['quorate-gaps'])))
+        throw new TransientError('the archive is unavailable');
       const served = status === 200 ? decodeLookup(String(body)) : [];
       if (served.length === 0 && mayBeQueued && !oracle.has(trace, 'deleting'))
         throw new TransientError('the spans were published to NATS, but are not stored');

@@ -1,7 +1,10 @@
 /** A client for one node's public HTTP API: exports, lookups, searches and cluster status. */
+import { parseGapHeaders } from '../../src/common/gap-encoding.ts';
 import { HttpClient } from './http.ts';
 import type { AddOutcome, ReadConsistency } from './history.ts';
 import { hangTimeoutMs } from './timeouts.ts';
+
+const toleratedGapKinds = ['expired', 'expiry-unknown', 'lost', 'unreplicated'];
 
 export interface ExportResult {
   readonly outcome: AddOutcome;
@@ -110,8 +113,8 @@ export class QuorateClient {
     if (response.status === 404) return { spanIds: [], expired: false };
     const text = response.body.toString('utf8');
     if (response.status !== 200) throw new Error(`${this.id} returned ${response.status}: ${text.slice(0, 200)}`);
-    const partialHeader = response.headers['quorate-partial'];
-    if (partialHeader !== undefined && partialHeader !== 'expired')
+    const gaps = parseGapHeaders(response.headers);
+    if (gaps.some(({ kind }) => !toleratedGapKinds.includes(kind)))
       throw new Error(`${this.id} returned a page of trace ${traceId} instead of the whole trace`);
     const actualConsistency = response.headers['quorate-consistency'];
     if (actualConsistency !== consistency)
@@ -119,7 +122,7 @@ export class QuorateClient {
     const traces = JSON.parse(text) as OtlpTraces;
     const scopes = (traces.resourceSpans ?? []).flatMap((resource) => resource.scopeSpans ?? []);
     const spanIds = scopes.flatMap((scope) => (scope.spans ?? []).map((span) => span.spanId));
-    return { spanIds, expired: partialHeader === 'expired' };
+    return { spanIds, expired: gaps.some(({ kind }) => kind !== 'unreplicated') };
   }
 
   /** Returns one page of search results. Throws unless the node responds with 200. */

@@ -111,8 +111,7 @@ test('no API serves a trace from the corrupt file, or presents a partial trace a
   for (const path of ['/jaeger/api/traces', '/tempo/api/v2/traces'])
     expect([path, await (await get(`${path}/${split}`)).text()]).toEqual([path, containing(firstFile)]);
   expect(Object.fromEntries((await get(`/api/v1/traces/${split}`)).headers)).toMatchObject({
-    'quorate-partial': 'archive',
-    'quorate-skipped-files': `${firstFile}; problem=corrupt`,
+    'quorate-gaps': `faulty-file; file=${firstFile}; problem=corrupt`,
   });
   expect(await quorate('trace', 'get', split)).toMatchObject({ code: 1, stdout: containing(firstFile) });
   expect(await quorate('trace', 'get', onlyFirst)).toMatchObject({ code: 1, stderr: containing(firstFile) });

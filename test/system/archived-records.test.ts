@@ -65,7 +65,7 @@ afterAll(async () => node.stop());
 test('lookups return records only on request, and records are not counted as spans', async () => {
   const [spans, records] = [await lookUp(payTraceId), await lookUp(`${payTraceId}/logs`)];
   for (const { status, headers } of [spans, records])
-    expect([status, headers.get('quorate-partial')]).toEqual([200, null]);
+    expect([status, headers.get('quorate-gaps')]).toEqual([200, null]);
   expect(await spans.text()).not.toContain('hunter2');
   expect(await records.text()).toMatch(/hunter2.*verdict/s);
   expect([(await lookUp(crashTraceId)).status, (await lookUp(`${crashTraceId}/logs`)).status]).toEqual([404, 200]);
@@ -126,8 +126,8 @@ test('a missing log record file does not affect span lookups or make a negated f
   await node.stopAndKeepData();
   renameSync(path, `${path}.moved`);
   node = await TestNode.start({ archive }, node.dataDir);
-  expect((await lookUp(payTraceId)).headers.get('quorate-partial')).toBeNull();
-  expect((await lookUp(`${payTraceId}/logs`)).headers.get('quorate-partial')).toContain('archive');
+  expect((await lookUp(payTraceId)).headers.get('quorate-gaps')).toBeNull();
+  expect((await lookUp(`${payTraceId}/logs`)).headers.get('quorate-gaps')).toContain('faulty-file');
   expect(await previewDeletion(node, { where: 'name:charge -verdict=wrong' })).toMatchObject({
     traceIds: [otherTraceId],
     complete: false,

@@ -77,9 +77,9 @@ async function countSpans(path: string, headers: Readonly<Record<string, string>
       ...headers,
     });
     [, after] = /[?&]after=([^&>]+)/.exec(response.headers.get('link') ?? '') ?? [];
-    expect([response.status, response.headers.get('quorate-partial')]).toEqual([
+    expect([response.status, response.headers.get('quorate-gaps')]).toEqual([
       200,
-      after === undefined ? null : 'page',
+      after === undefined ? null : 'more-pages',
     ]);
     spans += decodeTrace(new Uint8Array(await response.arrayBuffer())).length;
   }
@@ -140,7 +140,7 @@ test('returns a partial result or 503, never 404, while the archive is unavailab
     get(`/api/v1/traces/${lateTraceId}`),
     get(`/api/v1/traces/${oldTraceId}`),
   ]);
-  expect([partial.status, partial.headers.get('quorate-partial')]).toEqual([200, 'expired, archive']);
+  expect([partial.status, partial.headers.get('quorate-gaps')]).toEqual([200, 'expired, archive-unreachable']);
   expect([unavailable.status, await unavailable.text()]).toEqual([
     503,
     expect.stringContaining('the archive is unavailable') as string,

@@ -242,7 +242,7 @@ test('a flipped bit in the archive of one cell is reported by lookups and deleti
   const url = await startGateway({ a: ['write', intact.url], b: ['read', corrupt.url] });
 
   const { status, headers } = await fetch(`${url}/api/v1/traces/${traceId}`);
-  expect([status, headers.get('quorate-skipped-files')]).toEqual([200, `${name}; problem=corrupt`]);
+  expect([status, headers.get('quorate-gaps')]).toEqual([200, `faulty-file; file=${name}; problem=corrupt`]);
   expect((await requestJson(url, 'POST', '/api/v1/deletions/found', { where: 'service:small' })).body).toMatchObject({
     complete: false,
     gaps: expect.arrayContaining([expect.objectContaining({ reason: 'archive-unreadable', cell: 'b', names: [name] })]),

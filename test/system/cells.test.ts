@@ -43,7 +43,7 @@ test('no export fails or is lost while an entire cell is killed and restarted un
     expect.stringContaining('cell c1 is unavailable'),
   ]);
   const stale = await fetch(`${path}?consistency=stale`);
-  expect([stale.status, stale.headers.get('quorate-partial')]).toEqual([404, 'c1']);
+  expect([stale.status, stale.headers.get('quorate-gaps')]).toEqual([404, 'cell-unreachable; cell=c1']);
 
   await first.startAll();
   await traffic.waitForAcks(200);

@@ -18,12 +18,12 @@ test.each([
 });
 
 test.each([
-  ['page, archive', []],
-  ['limit, b, archive-eu', ['b', 'archive-eu']],
-])('finds the unavailable cells in Quorate-Partial: %s', async (reasons, expected) => {
+  ['more-pages, archive-unreachable', []],
+  ['records-omitted, cell-unreachable; cell=b, cell-unreachable; cell=archive-eu', ['b', 'archive-eu']],
+])('finds the unavailable cells in Quorate-Gaps: %s', async (reasons, expected) => {
   const cells: string[] = [];
   onMissingCells((gaps) => cells.push(...gaps.map(({ cell }) => cell)));
-  vi.stubGlobal('fetch', async () => new Response('{}', { headers: { 'quorate-partial': reasons } }));
+  vi.stubGlobal('fetch', async () => new Response('{}', { headers: { 'quorate-gaps': reasons } }));
   await sendRequest('/api/v1/services');
   expect(cells).toEqual(expected);
 });

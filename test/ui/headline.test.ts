@@ -122,7 +122,7 @@ test.each([
 
 test('does not report that there were no traces in a range that has expired', () => {
   const input = createInput('error', 0, { traces: [], trailer: lastPage });
-  const histogram = input.histogram && { ...input.histogram, expired: true as const };
+  const histogram = input.histogram && { ...input.histogram, hasExpired: true };
   expect(buildTraceHeadline({ ...input, histogram })).toContain('expired');
 });
 

@@ -17,8 +17,8 @@ import { getChartCoverage } from '../../ui/views/traces/chart-coverage.ts';
 
 test.each([
   [{}, true],
-  [{ 'quorate-partial': 'time' }, false],
-  [{ 'quorate-partial': 'sample' }, false],
+  [{ 'quorate-gaps': 'not-searched; reason=time' }, false],
+  [{ 'quorate-gaps': 'not-searched; reason=sample' }, false],
 ])('with the headers %j, claims that no span recorded an exception: %s', async (headers, isComplete) => {
   const counts = { groups: [], groupCount: 0, total: { spans: 0 }, stepMs: 60_000, isComplete: true };
   const text = await createPage(() => counts, headers).show(h(ExceptionsView, {}));

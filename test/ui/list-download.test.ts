@@ -42,7 +42,7 @@ describe.each([false, true])('with isSpanList %s', (isSpanList) => {
 
   test.each([
     { truncated: true },
-    { expired: true },
+    { gaps: ['expired'] },
     { skippedFiles: [{ name: 'a.parquet', problem: 'cold', reason: '' }] },
   ])('marks the name and the last line of a file whose search ends with %j', async (trailer) => {
     const { name, text } = await download({ isSpanList }, 'json', [{ traces: [trace], next: null, ...trailer }]);

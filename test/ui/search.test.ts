@@ -114,7 +114,7 @@ test('links to the same page on the other connected nodes', () => {
 
 test.each([
   [{}, lastPage, true],
-  [{}, { ...lastPage, expired: true }, false],
+  [{}, { ...lastPage, gaps: ['expired'] }, false],
   [{}, { ...lastPage, truncated: true }, false],
   [{ q: 'error' }, lastPage, false],
   // These orders cover only the last hour.

@@ -53,7 +53,7 @@ test('states in the footer whether all matching spans are listed', () => {
     );
   const trace = createRankedTrace('a', [1, 1]);
   expect(getFooter([])).toBe('No matching spans.');
-  expect(getFooter([trace], { expired: true })).toBe('End of results. Older traces have expired.');
+  expect(getFooter([trace], { gaps: ['expired'] })).toBe('End of results. Older traces have expired.');
   expect(getFooter([], { skippedFiles: [{ name: 'spans/a.parquet', problem: 'cold', reason: '' }] })).toBe(
     'The list is incomplete: 1 archive file could not be read (spans/a.parquet).',
   );

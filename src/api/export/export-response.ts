@@ -171,7 +171,7 @@ class ExportResponse {
     if (this.#isNdjson) return this.#sendLast(`${JSON.stringify(result)}\n`);
     const { raw } = this.#reply;
     // Fastify has fixed the headers of a stream even if it has not sent them, so only a trailer is sure to arrive.
-    raw.addTrailers({ ...formatGapHeaders(gaps, []), ...formatWarningHeader(result.warnings) });
+    raw.addTrailers({ ...formatGapHeaders(gaps), ...formatWarningHeader(result.warnings) });
     if (!raw.headersSent) this.#setHeaders();
     if (result.isComplete) return this.#sendLast('');
     const reason = result.warnings.join(' ');
@@ -197,7 +197,7 @@ class ExportResponse {
   /** Reports what is known so far. */
   #setHeaders(): void {
     const { gaps, result } = this.#summary;
-    markGaps(this.#reply, gaps, []);
+    markGaps(this.#reply, gaps);
     void this.#reply.headers({ ...formatScopeHeaders(result.scope), ...formatWarningHeader(result.warnings) });
   }
 

@@ -2,23 +2,18 @@
 import type { FastifyReply } from 'fastify';
 import { ArchiveFileError } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';
-import { formatGapHeaders, parseGapHeaders } from '../../common/gap-encoding.ts';
-import { type Gap, isPermanentGap, listFaults, mergeGaps, type NotSearchedReason } from '../../common/gaps.ts';
+import { extendGapHeaders } from '../../common/gap-encoding.ts';
+import { type Gap, listFaults, type NotSearchedReason } from '../../common/gaps.ts';
 import type { CountAccuracy } from '../../common/api-types.ts';
-import { parseLegacyGapHeaders } from '../../common/legacy-gap-headers.ts';
 import type { SearchPageEnd } from '../../service/searches.ts';
 
 export interface HeaderSink extends Pick<FastifyReply, 'getHeaders'> {
   headers(values: Record<string, string>): unknown;
 }
 
-/** Adds gaps to those that the response headers already report. The headers of 1.0.0 get only `legacyGaps`. */
-export function markGaps(reply: HeaderSink, gaps: readonly Gap[], legacyGaps = gaps): void {
-  if (gaps.length === 0) return;
-  const headers = reply.getHeaders();
-  void reply.headers(
-    formatGapHeaders(mergeGaps(parseGapHeaders(headers), gaps), mergeGaps(parseLegacyGapHeaders(headers), legacyGaps)),
-  );
+/** Adds gaps to those that the response headers already report. */
+export function markGaps(reply: HeaderSink, gaps: readonly Gap[]): void {
+  if (gaps.length > 0) void reply.headers(extendGapHeaders(reply.getHeaders(), gaps));
 }
 
 /** Returns the gaps of a page of a search. A timeout loses nothing if the next page continues the search. */
@@ -30,17 +25,6 @@ export function listPageGaps({
   if (next !== null) return [{ kind: 'more-pages' }, ...gaps];
   return isTruncated ? [{ kind: 'not-searched', reason: 'search' }, ...gaps] : gaps;
 }
-
-/**
- * Reports the gaps of a page of a search. `Quorate-Partial` omits further pages and expiry: they apply to most searches,
- * and clients of 1.0.0 expect them only in the body.
- */
-export const markPageGaps = (reply: HeaderSink, end: Parameters<typeof listPageGaps>[0]): void =>
-  markGaps(
-    reply,
-    listPageGaps(end),
-    end.gaps.filter((gap) => !isPermanentGap(gap)),
-  );
 
 export const markNotSearched = (reply: HeaderSink, reason: NotSearchedReason): void =>
   markGaps(reply, [{ kind: 'not-searched', reason }]);

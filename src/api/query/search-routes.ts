@@ -16,7 +16,7 @@ import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { ndjsonContentType, sendStream, onCancel, onDisconnect } from '../http/streaming.ts';
 import { noPrices } from '../prices/prices.ts';
 import { setReadHeaders } from './freshness.ts';
-import { type HeaderSink, listPageGaps, markPageGaps } from './gap-responses.ts';
+import { type HeaderSink, listPageGaps, markGaps } from './gap-responses.ts';
 import { findOrderedTraces } from './ordered-traces.ts';
 import { createTraceDetails } from './trace-details.ts';
 import { createRouter, type ResponseBody } from '../v1/route.ts';
@@ -59,7 +59,7 @@ export async function searchRoutes(
         ? (query.archive ? scopedReads : reads).searches.readPage(search, consistency)
         : findOrderedTraces(order, search, reads, consistency));
       setReadHeaders(headers, store.id, freshness);
-      markPageGaps(headers, end);
+      markGaps(headers, listPageGaps(end));
       return { traces: traces.map(formatTrace), ...toPageEnd(end, freshness.gaps, reply) };
     };
     if (query.timeout !== null || cellQueryHeader in request.headers)

@@ -21,7 +21,7 @@ import { createRouter, bindParameters } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import { resolveSearchScope } from '../parameters/search-scope.ts';
 import { type Gap, mergeGaps } from '../../common/gaps.ts';
-import { findCoverageGaps, listPageGaps, markPageGaps } from './gap-responses.ts';
+import { findCoverageGaps, listPageGaps, markGaps } from './gap-responses.ts';
 
 const maxTurnsPerPage = 50;
 
@@ -56,7 +56,7 @@ export async function turnRoutes(
     // Acquire the permit now: once the response has started, a timeout could only abort the connection.
     await reader.acquirePermit();
     setReadHeaders(reply, store.id, result);
-    markPageGaps(reply, result.end);
+    markGaps(reply, listPageGaps(result.end));
     const pieces = serializePage(reads, { ...result, offset }, { reader, json });
     return sendJsonStream(reply, pieces, { clock, release: () => reader.release() });
   });

@@ -8,6 +8,7 @@ import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
 import type { ProjectedSpanSet, ProjectedSpan } from '../../query/traceql/projection.ts';
 import type { TraceqlResult } from '../../query/traceql/find-traces.ts';
 import type { TypedAttribute } from '../../query/traceql/pipeline.ts';
+import { gatewayHeader } from '../auth/authorizer.ts';
 import { setReadHeaders } from '../query/freshness.ts';
 import { toAnyValue } from './any-value.ts';
 import type { FastifyInstance } from 'fastify';
@@ -92,6 +93,9 @@ export async function tempoTraceRoutes(
         if (result.searchedToNs !== null && isFromGrafana(reply.request))
           throw createUnfinishedSearchError(result.traces.length);
         setReadHeaders(headers, store.id, result);
+        // The web UI of a 1.2.0 gateway searches here for links to a span, and checks only for this header.
+        if (gatewayHeader in reply.request.headers && (result.gaps.length > 0 || result.searchedToNs !== null))
+          void headers.headers({ 'quorate-partial': 'search' });
         return {
           traces: [
             ...(isFromGrafana(reply.request) ? createWarningRows(result.gaps, search.time.toNs) : []),

@@ -142,6 +142,6 @@ export const checkQueryRoute = {
   response: {
     description: 'Why the query may find nothing, or less than it should. Searches and reports include these warnings.',
     json: 'queryWarnings',
-    headers: { 'Quorate-Gaps': readHeaders['Quorate-Gaps'], 'Quorate-Partial': readHeaders['Quorate-Partial'] },
+    headers: { 'Quorate-Gaps': readHeaders['Quorate-Gaps'] },
   },
 } as const satisfies Route;

@@ -84,7 +84,6 @@ export const alertRuleRoutes = {
       headers: {
         ...headers,
         'Quorate-Gaps': readHeaders['Quorate-Gaps'],
-        'Quorate-Partial': readHeaders['Quorate-Partial'],
         'Quorate-Unsettled': readHeaders['Quorate-Unsettled'],
       },
     },

@@ -209,7 +209,6 @@ export const nodeHeader = { 'Quorate-Node': 'The node that served the request.' 
 export const gapHeaders = {
   'Quorate-Gaps':
     'Every reason why the response may lack data, such as `expired, cell-gone; cell=eu`. Absent if there is none.',
-  'Quorate-Partial': 'Some of the gaps as keywords, such as `page, expired, archive`. Prefer `Quorate-Gaps`.',
 };
 
 export const warningHeader = {
@@ -222,9 +221,6 @@ export const readHeaders = {
   'Quorate-Mode': 'The mode of the node: `cp` or `ap`.',
   'Quorate-Consistency': 'The consistency of the read: `linearizable` or `stale`.',
   'Quorate-Applied-Index': 'The last log entry that the node had applied. Absent if several logs were read.',
-  'Quorate-Unsettled':
-    'Nodes whose unreplicated spans may be missing, after a switch to `cp` mode or because a gateway could not query them in `ap` mode.',
+  'Quorate-Unsettled': 'The members of the `unreplicated` gaps, whose spans may be missing. Prefer `Quorate-Gaps`.',
   ...gapHeaders,
-  'Quorate-Lost': 'Present with `Quorate-Partial: expired` if spans may have been in an archive file that was lost.',
-  'Quorate-Skipped-Files': 'Up to five faulty archive files that the read needed.',
 };

@@ -1,6 +1,4 @@
 /** Fetches counts over a time range. */
-import { gapsHeader } from '../../common/gap-encoding.ts';
-import type { Gap } from '../../common/gaps.ts';
 import { parseWarningHeader } from '../../common/warning-header.ts';
 import { isFailureGap, reportRangeGaps } from '../output/gap-report.ts';
 import { sanitizeForTerminal } from '../output/terminal-text.ts';
@@ -15,12 +13,7 @@ interface Statistics<Body> {
 /** Runs a long query, and reports its gaps in warnings and the exit code. */
 export async function fetchStatistics<Body>(url: string, path: string): Promise<Statistics<Body>> {
   const { headers, body, gaps } = await fetchLongQuery<Body>(url, path);
-  const isLegacy = headers.has('quorate-partial') && !headers.has(gapsHeader);
-  reportRangeGaps(isLegacy ? gaps.map(restoreSplitRecords) : gaps);
+  reportRangeGaps(gaps);
   for (const warning of parseWarningHeader(headers)) process.stderr.write(`${sanitizeForTerminal(warning)}\n`);
   return { body, isPartial: gaps.some(isFailureGap) };
 }
-
-/** In the response to a count, a gateway of 1.0.0 reports `split-records` as a search timeout. */
-const restoreSplitRecords = (gap: Gap): Gap =>
-  gap.kind === 'not-searched' && gap.reason === 'search' ? { kind: 'split-records' } : gap;

@@ -3,7 +3,7 @@
  * span that is on two pages appears once.
  */
 import { parseGapHeaders } from '../../common/gap-encoding.ts';
-import { type Gap, hasGap, paginate } from '../../common/gaps.ts';
+import { type Gap, hasGap, paginate, selectGaps } from '../../common/gaps.ts';
 import { storedRecordsHeader } from '../../otlp/logs/stored-record.ts';
 import { mergeTraceSync } from '../../otlp/trace-merge.ts';
 import { WireError } from '../../otlp/wire.ts';
@@ -84,8 +84,8 @@ export async function fetchTrace(
 }
 
 function getReplicationWarning(headers: Headers): string | null {
-  const nodeIds = headers.get('quorate-unsettled');
-  return nodeIds === null ? null : `${nodeIds} may have spans that are not replicated yet`;
+  const members = selectGaps(parseGapHeaders(headers), 'unreplicated').map(({ member }) => member);
+  return members.length === 0 ? null : `${members.join(', ')} may have spans that are not replicated yet`;
 }
 
 /** Returns the path of the next page from `Link: </path>; rel="next"`, or null on the last page. */

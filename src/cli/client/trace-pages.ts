@@ -4,7 +4,7 @@
  * traces are wanted, or after a page has timed out.
  */
 import { parseGapFields } from '../../common/gap-encoding.ts';
-import { type Gap, isArchivedGap, mergeGaps } from '../../common/gaps.ts';
+import { type Gap, isArchivedGap, isPermanentGap, mergeGaps } from '../../common/gaps.ts';
 import { nsPerMs } from '../../common/units.ts';
 import { CommandError } from '../command.ts';
 import type { ArchiveScanEstimate, TraceOverview } from '../../common/api-types.ts';
@@ -93,7 +93,7 @@ export class TracePager {
       this.patternBytes = trailer.patternBytes ?? null;
       this.warnings = trailer.warnings ?? this.warnings;
       this.gaps = mergeGaps(this.gaps, gaps);
-      if (trailer.expired === true)
+      if (gaps.some(isPermanentGap))
         this.hasSkippedArchive = gaps.some(isArchivedGap) || (await this.#hasArchivedTraces());
       if (remainingCount <= 0 || trailer.next === null) return;
       onContinue();

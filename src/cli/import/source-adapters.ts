@@ -1,6 +1,6 @@
 /** Adapters that search and read the traces of a running Jaeger, Tempo, Zipkin or Quorate. */
 import { z } from 'zod';
-import { parseGapHeaders } from '../../common/gap-encoding.ts';
+import { parseGapFields, parseGapHeaders } from '../../common/gap-encoding.ts';
 import { defaultTenant, type TenantList } from '../../common/tenants.ts';
 import { CommandError } from '../command.ts';
 import { placeholderKey } from '../../otlp/logs/placeholder.ts';
@@ -11,7 +11,7 @@ import type { InputRecord } from './read-records.ts';
 import { JsonSplitter } from './split-json.ts';
 import { RequestRejectedError, tryParseJson, type SourceClient } from './source-client.ts';
 import { tryWalkExport } from './to-otlp.ts';
-import { selectGaps } from '../../common/gaps.ts';
+import { isPermanentGap, selectGaps } from '../../common/gaps.ts';
 
 /** A time range in Unix milliseconds. */
 export interface SearchPeriod {
@@ -50,7 +50,7 @@ const withoutServiceFilter = async (): Promise<readonly null[]> => [null];
 const quoratePageSchema = z.object({
   traces: z.array(z.object({ traceId: z.string() })),
   next: z.string().nullable(),
-  expired: z.boolean().optional(),
+  gaps: z.array(z.string()).default([]),
 });
 /** Tempo omits empty fields, so only a strict schema distinguishes an empty result from a proxy's JSON error. */
 const tempoResultSchema = z.union([
@@ -122,7 +122,8 @@ async function probeQuorate(client: SourceClient, onGap: GapListener): Promise<S
       const query = new URLSearchParams({ ...range, ...filter, ...(cursor === '' ? {} : { after: cursor }) });
       const { value: page, ...response } = await client.fetchList(`/api/v1/traces?${String(query)}`, quoratePageSchema);
       reportGoneCells(response.headers);
-      if (page.expired === true && hasArchive) onGap('has older traces in its archive, which cannot be imported');
+      if (hasArchive && parseGapFields(page).some(isPermanentGap))
+        onGap('has older traces in its archive, which cannot be imported');
       ids.push(...page.traces.map(({ traceId }) => traceId));
       cursor = page.next;
     }

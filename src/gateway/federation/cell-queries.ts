@@ -9,6 +9,7 @@ import {
 import { queryTimeout } from '../../api/v1/fields.ts';
 import type { Route } from '../../api/v1/route.ts';
 import { routes } from '../../api/v1/routes.ts';
+import { extendGapHeaders, parseGapHeaders } from '../../common/gap-encoding.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { ScanProgress } from '../../query/budget/progress.ts';
 import type { LongQuery } from '../../service/views/long-query.ts';
@@ -97,8 +98,15 @@ async function unwrap({ headers, body }: MemberResponse, report: ScanProgress): 
     // The code in the body takes precedence over this status.
     if ('error' in line) return { status: 503, headers, body: prepend(pending, chunks, body) };
     pending = pending.subarray(end + 1);
-    if ('headers' in line)
-      return { status: 200, headers: { ...headers, ...line.headers }, body: prepend(pending, chunks, body) };
+    if ('headers' in line) {
+      // The gateway may have added gaps to the outer headers.
+      const gapHeaders = extendGapHeaders(line.headers, parseGapHeaders(headers));
+      return {
+        status: 200,
+        headers: { ...headers, ...line.headers, ...gapHeaders },
+        body: prepend(pending, chunks, body),
+      };
+    }
     report(line.progress.fraction);
   }
 }

@@ -111,7 +111,7 @@ describe.each([
 
   test('the aggregation is complete, and without the archive only while nothing has expired', async () => {
     const getGaps = async (flag: string) =>
-      (await request('aggregate', `${revenue}&${flag}`)).headers.get('quorate-partial');
+      (await request('aggregate', `${revenue}&${flag}`)).headers.get('quorate-gaps');
     expect(await getGaps('archive=true')).toBeNull();
     expect((await getGaps('archive=false')) === null).toBe(getTrimIndex() === 0);
   });
@@ -172,7 +172,7 @@ test('a corrupt file makes the aggregation partial and the export fail', async (
   const bytes = readFileSync(join(archive.location, key));
   writeFileSync(join(archive.location, key), bytes.fill(0, 10, 20));
   const response = await request('aggregate', `${revenue}&archive=true`);
-  expect([response.headers.get('quorate-partial'), await response.text()]).toEqual([
+  expect([response.headers.get('quorate-gaps'), await response.text()]).toEqual([
     expect.any(String),
     expect.stringContaining(key),
   ]);

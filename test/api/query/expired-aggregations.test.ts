@@ -65,7 +65,7 @@ describe.each(['node', 'gateway'])('on a %s', (target) => {
   async function read(path: string, fromMs = trimmedMs - hourMs / 2, accept = 'application/json') {
     const url = getUrl() + path.replace('FROM', String(fromMs)).replace('TO', String(fromMs + hourMs));
     const response = await fetch(url, { headers: { accept } });
-    return { status: response.status, partial: response.headers.get('quorate-partial'), body: await response.text() };
+    return { status: response.status, partial: response.headers.get('quorate-gaps'), body: await response.text() };
   }
 
   test.each([...paths, ...compatibilityPaths, ...metricPaths, ...tagPaths, zipkinSearchPath])(
@@ -102,7 +102,7 @@ describe.each(['node', 'gateway'])('on a %s', (target) => {
 
   test('a streamed histogram reports expiry in its last line', async () => {
     const { body } = await read('/api/v1/traces/histogram?from=FROM&to=TO', undefined, 'application/x-ndjson');
-    expect(JSON.parse(body)).toMatchObject({ expired: true });
+    expect(JSON.parse(body)).toMatchObject({ gaps: ['expired'] });
   });
 
   test.each(['', '{service:shop} !{error}'])('the aggregation of "%s" has no zeros in the expired time', async (q) => {
@@ -156,7 +156,7 @@ test.each([
   const [grpc, onMetadata] = [new GrpcClient(node.grpcAddress), vi.fn<(metadata: object) => void>()];
   onTestFinished(() => grpc.close());
   await grpc.readStream(`/jaeger.api_v3.QueryService/${name}`, request, {}, onMetadata);
-  expect(onMetadata).toHaveBeenCalledWith(expect.objectContaining({ 'quorate-partial': 'expired' }));
+  expect(onMetadata).toHaveBeenCalledWith(expect.objectContaining({ 'quorate-gaps': 'expired' }));
 });
 
 test.each(['node', 'gateway'])(

@@ -55,26 +55,26 @@ async function get(path: string): Promise<{ status: number; spans: number; parti
   return {
     status: response.status,
     spans: response.status === 200 ? decodeTrace(body).length : 0,
-    partial: response.headers.get('quorate-partial'),
+    partial: response.headers.get('quorate-gaps'),
     next: /^<([^>]+)>/.exec(response.headers.get('link') ?? '')?.[1] ?? '',
   };
 }
 
 test('returns the rest of a partly expired trace, and marks the first page as both paged and expired', async () => {
   const first = await get(`/api/v1/traces/${partlyExpiredId}`);
-  expect(first).toMatchObject({ status: 200, spans: 2, partial: 'page, expired' });
+  expect(first).toMatchObject({ status: 200, spans: 2, partial: 'expired, more-pages' });
   expect(await get(first.next)).toMatchObject({ status: 200, spans: 1, partial: null, next: '' });
   // A client that has already read up to the trim point has missed nothing.
   expect(await get(`/api/v1/traces/${partlyExpiredId}?after=${trimmed.index}`)).toMatchObject({
     spans: 2,
-    partial: 'page',
+    partial: 'more-pages',
   });
 });
 
 test('marks only the page whose range includes expired blocks', async () => {
   const path = `/api/v1/traces/${partlyExpiredId}?after=${trimmed.index - 1}`;
   const { next } = await get(path);
-  expect(await get(path)).toMatchObject({ partial: 'page, expired' });
+  expect(await get(path)).toMatchObject({ partial: 'expired, more-pages' });
   expect(await get(next)).toMatchObject({ partial: null });
   expect(await get(`/api/v1/traces/${expiredId}?after=1`)).toMatchObject({ status: 200, spans: 0, partial: 'expired' });
 });

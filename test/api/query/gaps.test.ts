@@ -14,14 +14,12 @@ import { SearchService } from '../../../src/service/searches.ts';
 import { TraceStore } from '../../../src/service/trace-store.ts';
 import { createTraceId, ProxiedCells } from '../../gateway/proxied-cells.ts';
 import { GrpcClient } from '../../support/grpc-client.ts';
-import { formatGapFields, parseGapHeaders } from '../../../src/common/gap-encoding.ts';
+import { formatGapFields, formatGapHeaders, parseGapHeaders } from '../../../src/common/gap-encoding.ts';
 
 const fault = { name: 'spans/a.parquet', problem: 'corrupt', reason: '' } as const;
 
 interface Row {
   readonly gap: Gap;
-  /** The response headers, without the prefix `quorate-`. */
-  readonly headers: Readonly<Record<string, string>>;
   /** Part of the warning in the protocols that use text. */
   readonly warning: RegExp;
   /** The status in the protocols that cannot mark a trace as partial. */
@@ -35,37 +33,32 @@ interface Row {
 const table: Readonly<Record<Exclude<Gap['kind'], 'more-pages' | 'split-records'>, Row>> = {
   expired: {
     gap: { kind: 'expired' },
-    headers: { partial: 'expired' },
     warning: /has expired/,
     strictStatus: 200,
     exitCode: 0,
-    fields: { expired: true },
+    fields: { gaps: ['expired'], expired: true },
   },
   'expiry-unknown': {
     gap: { kind: 'expiry-unknown' },
-    headers: { partial: 'expired' },
     warning: /may have expired/,
     strictStatus: 200,
     exitCode: 0,
   },
   lost: {
     gap: { kind: 'lost' },
-    headers: { partial: 'expired', lost: 'true' },
     warning: /was lost/,
     strictStatus: 200,
     exitCode: 0,
-    fields: { expired: true, lost: true },
+    fields: { gaps: ['lost'], expired: true },
   },
   'archive-unreachable': {
     gap: { kind: 'archive-unreachable' },
-    headers: { partial: 'archive' },
     warning: /archive is unavailable/,
     strictStatus: 503,
     exitCode: 1,
   },
   'faulty-file': {
     gap: { kind: 'faulty-file', fault },
-    headers: { partial: 'archive', 'skipped-files': 'spans/a.parquet; problem=corrupt' },
     warning: /a\.parquet is corrupt/,
     strictStatus: 503,
     exitCode: 1,
@@ -73,42 +66,36 @@ const table: Readonly<Record<Exclude<Gap['kind'], 'more-pages' | 'split-records'
   },
   'cell-unreachable': {
     gap: { kind: 'cell-unreachable', cell: 'eu' },
-    headers: { partial: 'eu' },
     warning: /cell eu is unavailable/i,
     strictStatus: 200,
     exitCode: 1,
   },
   'cell-gone': {
     gap: { kind: 'cell-gone', cell: 'us' },
-    headers: { partial: 'sample' },
     warning: /cell us was skipped/i,
     strictStatus: 200,
     exitCode: 1,
   },
   unrecognized: {
     gap: { kind: 'unrecognized', item: 'future; x=1' },
-    headers: { partial: 'sample' },
     warning: /future; x=1/,
     strictStatus: 200,
     exitCode: 1,
   },
   unreplicated: {
     gap: { kind: 'unreplicated', member: 'n3' },
-    headers: { unsettled: 'n3' },
     warning: /n3 may have spans/,
     strictStatus: 200,
     exitCode: 0,
   },
   'records-omitted': {
     gap: { kind: 'records-omitted' },
-    headers: { partial: 'limit' },
     warning: /too many log records/,
     strictStatus: 413,
     exitCode: 1,
   },
   'not-searched': {
     gap: { kind: 'not-searched', reason: 'time' },
-    headers: { partial: 'time' },
     warning: /timed out/,
     strictStatus: 200,
     exitCode: 1,
@@ -173,78 +160,71 @@ function injectIntoSearches(gap: Gap): void {
   });
 }
 
-async function get(url: string): Promise<{ status: number; headers: object; gaps: Gap[]; text: string }> {
+async function get(url: string): Promise<{ status: number; gaps: Gap[]; text: string }> {
   const response = await fetch(url);
-  const headers = ['partial', 'lost', 'skipped-files', 'unsettled'].flatMap((name) => {
-    const value = response.headers.get(`quorate-${name}`)?.replace(/^page(?:, |$)/, '') ?? '';
-    return value === '' ? [] : [[name, value] as const];
-  });
   const gaps = parseGapHeaders(response.headers).filter(({ kind }) => kind !== 'more-pages');
-  return { status: response.status, gaps, headers: Object.fromEntries(headers), text: await response.text() };
+  return { status: response.status, gaps, text: await response.text() };
 }
 
-describe.each(Object.entries(table))(
-  'a lookup with the gap %s',
-  (_, { gap, headers, warning, strictStatus, exitCode }) => {
-    test.each(['node', 'gateway'] as const)('sets the headers of every HTTP API on a %s', async (server) => {
-      injectIntoLookups(gap, 'first');
-      for (const path of [
-        '/api/v1/traces',
-        '/tempo/api/traces',
-        '/tempo/api/v2/traces',
-        '/jaeger/api/traces',
-        '/jaeger/api/v3/traces',
-        '/zipkin/api/v2/trace',
-      ]) {
-        const response = await get(`${urls[server]}${path}/${traceId}`);
-        expect([response.headers, response.gaps], path).toEqual([headers, [gap]]);
-      }
+describe.each(Object.entries(table))('a lookup with the gap %s', (_, { gap, warning, strictStatus, exitCode }) => {
+  test.each(['node', 'gateway'] as const)('sets the headers of every HTTP API on a %s', async (server) => {
+    injectIntoLookups(gap, 'first');
+    for (const path of [
+      '/api/v1/traces',
+      '/tempo/api/traces',
+      '/tempo/api/v2/traces',
+      '/jaeger/api/traces',
+      '/jaeger/api/v3/traces',
+      '/zipkin/api/v2/trace',
+    ]) {
+      const response = await get(`${urls[server]}${path}/${traceId}`);
+      expect(response.gaps, path).toEqual([gap]);
+    }
+  });
+
+  describe.each(['first', 'later'] as const)('on the %s page', (position) => {
+    beforeEach(() => injectIntoLookups(gap, position));
+
+    test.each([
+      ['/tempo/api/v2/traces', 200],
+      ['/jaeger/api/traces', 200],
+      ['/jaeger/api/v3/traces', strictStatus],
+      ['/zipkin/api/v2/trace', strictStatus],
+    ])('%s describes it, with status %i', async (path, expectedStatus) => {
+      const { status, text } = await get(`${urls.node}${path}/${traceId}`);
+      expect(status).toBe(expectedStatus);
+      expect(text).toMatch(warning);
     });
 
-    describe.each(['first', 'later'] as const)('on the %s page', (position) => {
-      beforeEach(() => injectIntoLookups(gap, position));
+    test('Jaeger gRPC fails, or adds a warning to a span', async () => {
+      const request = writeObject(jaegerRequests.queryTrace, { traceId });
+      const { code, messages } = await grpc.readStream('/jaeger.api_v3.QueryService/GetTrace', request);
+      const hasWarning = warning.test(Buffer.concat(messages).toString());
+      expect([code === 0, hasWarning]).toEqual([strictStatus === 200, strictStatus === 200]);
+    });
 
-      test.each([
-        ['/tempo/api/v2/traces', 200],
-        ['/jaeger/api/traces', 200],
-        ['/jaeger/api/v3/traces', strictStatus],
-        ['/zipkin/api/v2/trace', strictStatus],
-      ])('%s describes it, with status %i', async (path, expectedStatus) => {
-        const { status, text } = await get(`${urls.node}${path}/${traceId}`);
-        expect(status).toBe(expectedStatus);
-        expect(text).toMatch(warning);
-      });
-
-      test('Jaeger gRPC fails, or adds a warning to a span', async () => {
-        const request = writeObject(jaegerRequests.queryTrace, { traceId });
-        const { code, messages } = await grpc.readStream('/jaeger.api_v3.QueryService/GetTrace', request);
-        const hasWarning = warning.test(Buffer.concat(messages).toString());
-        expect([code === 0, hasWarning]).toEqual([strictStatus === 200, strictStatus === 200]);
-      });
-
-      test('MCP adds a note, and the turns route marks the turn', async () => {
-        expect(JSON.stringify(await mcp.callTool({ name: 'read_trace', arguments: { traceId } }))).toMatch(warning);
-        expect(JSON.parse((await get(`${urls.node}/api/v1/turns`)).text)).toMatchObject({
-          turns: [{ isPartial: true }],
-          gaps: formatGapFields([gap]).gaps,
-        });
-      });
-
-      test(`trace get exits with ${exitCode}`, async () => {
-        vi.spyOn(process.stdout, 'write').mockReturnValue(true);
-        const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-        await showTrace(urls.node, { traceId, consistency: 'stale', format: 'logs' });
-        expect(process.exitCode ?? 0).toBe(exitCode);
-        // A process names each unreachable cell only once.
-        if (position === 'first') expect(stderr.mock.calls.join('')).toMatch(warning);
+    test('MCP adds a note, and the turns route marks the turn', async () => {
+      expect(JSON.stringify(await mcp.callTool({ name: 'read_trace', arguments: { traceId } }))).toMatch(warning);
+      expect(JSON.parse((await get(`${urls.node}/api/v1/turns`)).text)).toMatchObject({
+        turns: [{ isPartial: true }],
+        gaps: formatGapFields([gap]).gaps,
       });
     });
-  },
-);
+
+    test(`trace get exits with ${exitCode}`, async () => {
+      vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+      const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+      await showTrace(urls.node, { traceId, consistency: 'stale', format: 'logs' });
+      expect(process.exitCode ?? 0).toBe(exitCode);
+      // A process names each unreachable cell only once.
+      if (position === 'first') expect(stderr.mock.calls.join('')).toMatch(warning);
+    });
+  });
+});
 
 describe.each(Object.entries(table).filter(([, row]) => 'fields' in row))(
   'a search with the gap %s',
-  (kind, { gap, headers, warning, fields = {} }) => {
+  (kind, { gap, warning, fields = {} }) => {
     beforeEach(() => injectIntoSearches(gap));
 
     test.each(['node', 'gateway'] as const)('reports it in every HTTP API on a %s', async (server) => {
@@ -252,7 +232,6 @@ describe.each(Object.entries(table).filter(([, row]) => 'fields' in row))(
         const response = await get(urls[server] + path);
         expect(JSON.parse(response.text), path).toMatchObject(fields);
         expect(response.gaps, path).toEqual([gap]);
-        expect(response.headers, path).toEqual(kind === 'faulty-file' ? headers : {});
       }
       const range = 'query.startTimeMin=2020-01-01T00:00:00Z&query.startTimeMax=2100-01-01T00:00:00Z';
       for (const path of [
@@ -261,7 +240,12 @@ describe.each(Object.entries(table).filter(([, row]) => 'fields' in row))(
         `/jaeger/api/v3/trace-summaries?query.serviceName=x&${range}`,
         '/zipkin/api/v2/traces',
       ])
-        expect((await get(urls[server] + path)).headers, path).toEqual(headers);
+        expect((await get(urls[server] + path)).gaps, path).toEqual([gap]);
+    });
+
+    test('marks a Tempo search in the header that the web UI of a 1.2.0 gateway reads', async () => {
+      const { headers } = await fetch(`${urls.node}/tempo/api/search`, { headers: { 'quorate-gateway': '1' } });
+      expect(headers.has('quorate-partial')).toBe(true);
     });
 
     test.each(['FindTraces', 'FindTraceIDs', 'FindTraceSummaries'])(
@@ -271,8 +255,7 @@ describe.each(Object.entries(table).filter(([, row]) => 'fields' in row))(
         const request = writeObject(jaegerRequests.storageSearch, { query: { serviceName: 'x', ...range } });
         const onMetadata = vi.fn<(metadata: object) => void>();
         await grpc.readStream(`/jaeger.storage.v2.TraceReader/${name}`, request, {}, onMetadata);
-        const metadata = Object.entries(headers).map(([key, value]) => [`quorate-${key}`, value]);
-        expect(onMetadata).toHaveBeenCalledWith(expect.objectContaining(Object.fromEntries(metadata)));
+        expect(onMetadata).toHaveBeenCalledWith(expect.objectContaining(formatGapHeaders([gap])));
       },
     );
 
@@ -288,15 +271,8 @@ describe.each(Object.entries(table).filter(([, row]) => 'fields' in row))(
 test.each(['/api/v1/traces', '/jaeger/api/traces', '/jaeger/api/v3/traces', '/zipkin/api/v2/trace'])(
   '%s reports no gap for a complete trace, and the mode even for an unknown one',
   async (path) => {
-    expect((await get(`${urls.node}${path}/${traceId}`)).headers).toEqual({});
+    expect((await get(`${urls.node}${path}/${traceId}`)).gaps).toEqual([]);
     const { status, headers } = await fetch(`${urls.node}${path}/${createTraceId()}`);
     expect([status, headers.get('quorate-mode')]).toEqual([404, 'cp']);
   },
 );
-
-test('a gateway reports that an older cell tested a pattern against only the start of each value', async () => {
-  const body = { traces: [], searchedTo: null, next: null, patternBytes: 16_384 };
-  setup.cells.b.fault = ({ url = '' }) => (url.startsWith('/api/v1/traces?') ? { status: 200, body } : null);
-  onTestFinished(() => void (setup.cells.b.fault = null));
-  expect(JSON.parse((await get(`${urls.gateway}/api/v1/traces?q=page=/x{2}/`)).text)).toMatchObject(body);
-});

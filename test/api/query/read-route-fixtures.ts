@@ -162,7 +162,7 @@ export const normalizeResponse = ({ status, body, headers }: TextResponse): obje
     .replaceAll(/"(next|id|source|time)":"[^"]+"/g, '"$1":"present"')
     .replaceAll(/"index":\d+/g, '"index":0'),
   link: headers['link']?.replace(/after=[\da-f-]+/, 'after='),
-  partial: headers['quorate-partial'],
+  partial: headers['quorate-gaps'],
 });
 
 export const timeRangeParams = `from=${BigInt(nowMs - 3_600_000)}000000&to=${BigInt(nowMs + 3_600_000)}000000&step=86400000`;

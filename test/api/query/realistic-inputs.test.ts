@@ -46,7 +46,7 @@ async function get(baseUrl: string, path: string): Promise<{ readonly text: stri
   const response = await fetch(baseUrl + path);
   const text = await response.text();
   expect(response.status, text).toBe(200);
-  return { text, partial: response.headers.get('quorate-partial') };
+  return { text, partial: response.headers.get('quorate-gaps') };
 }
 
 test.for(['/jaeger/api/services', '/jaeger/api/v3/services', '/zipkin/api/v2/services'])(

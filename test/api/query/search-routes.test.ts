@@ -59,7 +59,7 @@ test.each(['oldest', 'longest'])('order=%s reports that the time range has expir
   const gateway = await setup.startGateway({ a: 'write' });
   const search = (): Promise<object> => getJson(`${gateway.url}/api/v1/traces`, { order });
   expect(await search()).not.toHaveProperty('expired');
-  const body = { traces: [], searchedTo: null, next: null, expired: true };
+  const body = { traces: [], searchedTo: null, next: null, gaps: ['expired'] };
   setup.cells.a.fault = ({ url }) => (url?.startsWith('/api/v1/traces?') === true ? { status: 200, body } : null);
   expect(await search()).toHaveProperty('expired', true);
 });

@@ -232,7 +232,7 @@ test('paginates a trace by its visible spans only', async () => {
   };
   const pages = await fetchPages(fullNode);
   expect(pages).toEqual(await fetchPages(referenceNode));
-  expect(pages).toMatchObject([{ partial: 'page' }, { partial: undefined }]);
+  expect(pages).toMatchObject([{ partial: 'more-pages' }, { partial: undefined }]);
 });
 
 test('a trace without visible spans is indistinguishable from one that does not exist', async () => {

@@ -65,19 +65,19 @@ describe('pages', () => {
       expect(response.status).toBe(200);
       expect(response.headers.get('quorate-consistency')).toBe(query.includes('stale') ? 'stale' : 'linearizable');
       pages.push(new Uint8Array(await response.arrayBuffer()));
-      partial.push(response.headers.get('quorate-partial'));
+      partial.push(response.headers.get('quorate-gaps'));
       path = getNextLink(response);
       expect(response.headers.has('link')).toBe(path !== undefined);
       if (path !== undefined) expect(path).toMatch(new RegExp(`^/api/v1/traces/${traceId}\\?after=\\d+${preserved}$`));
     }
-    expect(partial).toEqual(['page', 'page', null]);
+    expect(partial).toEqual(['more-pages', 'more-pages', null]);
     expect(pages.map((page) => decodeTrace(page).length)).toEqual([2 * maxBlocks, 2 * maxBlocks, 10]);
     expect(Buffer.compare(mergeTraceSync(pages, Buffer.from(traceId, 'hex')), fullTrace)).toBe(0);
   });
 
   test('JSON has the same page boundaries as protobuf', async () => {
     const response = await fetch(`${url}/api/v1/traces/${traceId}`);
-    expect(response.headers.get('quorate-partial')).toBe('page');
+    expect(response.headers.get('quorate-gaps')).toBe('more-pages');
     const page = await fetch(`${url}/api/v1/traces/${traceId}`, { headers: { accept: protobuf } });
     expect(await response.text()).toBe(tracesToJson(new Uint8Array(await page.arrayBuffer())));
   });
@@ -85,7 +85,7 @@ describe('pages', () => {
   test('returns an empty 200 response after the last block, in both encodings', async () => {
     const path = `${url}/api/v1/traces/${traceId}?after=9007199254740991`;
     const json = await fetch(path);
-    expect([json.status, await json.text(), json.headers.has('quorate-partial')]).toEqual([200, '{}', false]);
+    expect([json.status, await json.text(), json.headers.has('quorate-gaps')]).toEqual([200, '{}', false]);
     const bytes = await fetch(path, { headers: { accept: protobuf } });
     expect([bytes.status, (await bytes.arrayBuffer()).byteLength]).toEqual([200, 0]);
   });

@@ -45,7 +45,7 @@ async function queryRange(
       samples.reduce((sum, { value = 0 }) => sum + value, 0),
     );
   }
-  return { partial: response.headers.get('quorate-partial'), counts };
+  return { partial: response.headers.get('quorate-gaps'), counts };
 }
 
 const countSpans = async (filter: string): Promise<number> =>
@@ -60,7 +60,7 @@ test.each([
   ['nestedSetParent < 0', 'status = error', `, 10, ${formatNsAgo(3_000)}, ${formatNsAgo(2_000)}`],
 ])('{ %s } | compare({ %s }%s) estimates the true totals', async (filter, selection, extraArguments) => {
   const { partial, counts } = await queryRange(`{ ${filter} } | compare({ ${selection} }${extraArguments})`);
-  expect(partial).toBe('sample');
+  expect(partial).toBe('not-searched; reason=sample');
   const matching = await countSpans(filter);
   const selected = extraArguments.includes(formatNsAgo(2_000)) ? 0 : await countSpans(`${filter} && ${selection}`);
   expect(matching).toBeGreaterThan(selected);

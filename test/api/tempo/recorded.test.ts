@@ -441,7 +441,7 @@ describe('a metrics query', () => {
     const q = `{ resource.service.name = "pulse" } | ${compare}`;
     const response = await replay({ ...comparison, query: { ...comparison.query, q } });
     expect(response.status).toBe(200);
-    expect(response.headers.get('quorate-partial')).toBeNull();
+    expect(response.headers.get('quorate-gaps')).toBeNull();
     return ((await response.json()) as MetricBody).series;
   };
 

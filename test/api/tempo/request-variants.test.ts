@@ -308,7 +308,7 @@ test('counts sub-minute steps exactly, even if a longer step would use rollups',
   const { countedBytesMax } = limits;
   const busyNode = await TestNode.start();
   const endMs = Math.floor(nowMs / minuteMs) * minuteMs;
-  /** Returns the `quorate-partial` header, the number of series, and the sum of all samples. */
+  /** Returns the `quorate-gaps` header, the number of series, and the sum of all samples. */
   const count = async (step: string): Promise<readonly unknown[]> => {
     const q = '{ resource.service.name = "till" } | count_over_time() by (name)';
     const range = { start: `${endMs / secondMs - 120}`, end: `${endMs / secondMs}` };
@@ -317,11 +317,7 @@ test('counts sub-minute steps exactly, even if a longer step would use rollups',
     );
     const { series } = (await response.json()) as { series: { samples: { value?: number }[] }[] };
     const values = series.map(({ samples }) => samples.map(({ value = 0 }) => value));
-    return [
-      response.headers.get('quorate-partial'),
-      values.length,
-      values.flat().reduce((sum, value) => sum + value, 0),
-    ];
+    return [response.headers.get('quorate-gaps'), values.length, values.flat().reduce((sum, value) => sum + value, 0)];
   };
   try {
     const manySpans = Array.from({ length: 1_000 }, (_, index) => ({

@@ -42,7 +42,7 @@ async function continueTrace({ url }: ExpiringNode, keyword: string): Promise<vo
 }
 
 const readPartialHeader = async (url: string, keyword: string): Promise<string | null> =>
-  (await fetch(`${url}/api/v1/traces/${toKeywordTraceId(keyword)}`)).headers.get('quorate-partial');
+  (await fetch(`${url}/api/v1/traces/${toKeywordTraceId(keyword)}`)).headers.get('quorate-gaps');
 
 describe.each(places)('a backup in a %s', (_, create) => {
   test('reports a gap once, continues after it, and applies the deletions that expired in it', async () => {

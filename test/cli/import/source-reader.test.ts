@@ -261,7 +261,7 @@ test.each<[string, unknown, number]>([
   async (_, secondStatus, gapCount) => {
     const handler: Handler = (path, query) => {
       if (path === '/api/v1/cluster') return query('cell') === 'b' ? secondStatus : { clusterId: 'a', archive: null };
-      return path === '/api/v1/traces' ? { traces: [], next: null, expired: true } : undefined;
+      return path === '/api/v1/traces' ? { traces: [], next: null, gaps: ['expired'] } : undefined;
     };
     const url = await serve(handler, { 'quorate-skipped-cells': 'b' });
     const store = await SourceReader.open(new SourceClient(url, {}, 0));

@@ -1,6 +1,6 @@
 /**
  * In `ap` mode, any member may have unreplicated spans, so a lookup queries all of them. It lists the members that it
- * could not query as gaps, which the gateway sends as the `Quorate-Unsettled` header.
+ * could not query as `unreplicated` gaps.
  */
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
@@ -77,6 +77,27 @@ test.each<[string, number, Partial<FakeMember>]>([
 ])('names a member that %s', async (_, respondingCount, behavior) => {
   Object.assign(members[2], behavior);
   expect((await lookUp(await openCell(respondingCount))).gaps).toEqual([{ kind: 'unreplicated', member: 'n3' }]);
+});
+
+test('names a skipped member if the other members report gaps of their own', async () => {
+  members[2].ready = false;
+  for (const member of members)
+    member.onRequest = (_request, response) =>
+      void response
+        .writeHead(200, { 'quorate-mode': 'ap', 'quorate-consistency': 'stale', 'quorate-gaps': 'expired' })
+        .end();
+  expect((await lookUp(await openCell())).gaps).toEqual(
+    expect.arrayContaining([{ kind: 'expired' }, { kind: 'unreplicated', member: 'n3' }]),
+  );
+});
+
+test('the first proxied read after a switch to ap names the skipped members in Quorate-Gaps', async () => {
+  for (const member of members) member.mode = 'cp';
+  const request = { kind: 'read', method: 'GET', path: '/api/v1/traces', headers: {}, body: null } as const;
+  const { headers, body } = await (await openCell()).request(request);
+  body.resume();
+  const skippedMembers = members.filter(({ requestCount }) => requestCount === 0);
+  expect(headers['quorate-gaps']).toBe(skippedMembers.map(({ id }) => `unreplicated; member=${id}`).join(', '));
 });
 
 test('a gateway that reaches only one member names the others in its 404 response', async () => {

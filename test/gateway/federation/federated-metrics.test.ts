@@ -76,7 +76,7 @@ async function fetchSeries(url: string, path: string, parameters: object): Promi
   const { series } = await eventually(`a response from ${url}`, async () => {
     const response = await fetch(`${url}/tempo/api/metrics/${path}?${query}`);
     // On a busy machine, the query can time out before all spans are read.
-    if (response.status === 503 || response.headers.has('quorate-partial')) return false;
+    if (response.status === 503 || response.headers.has('quorate-gaps')) return false;
     expect(response.status).toBe(200);
     return (await response.json()) as Metrics;
   });

@@ -399,7 +399,7 @@ describe('while a cell is down', () => {
     const partial = await fetch(`${cells.url}${path}consistency=stale`);
     // The whole trace may be in the missing cell.
     expect([200, 404]).toContain(partial.status);
-    expect(partial.headers.get('quorate-partial')).toBe('c2');
+    expect(partial.headers.get('quorate-gaps')).toBe('cell-unreachable; cell=c2');
   });
 
   test('even a stale read fails if all cells are down', async () => {

@@ -8,7 +8,6 @@ import { OutboundClient } from '../../../src/api/outbound/outbound-client.ts';
 import type { Route } from '../../../src/api/v1/route.ts';
 import { routes } from '../../../src/api/v1/routes.ts';
 import { fetchStatistics } from '../../../src/cli/client/fetch-statistics.ts';
-import { parseLegacyGapHeaders } from '../../../src/common/legacy-gap-headers.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { realClock } from '../../../src/platform/real/clock.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
@@ -102,7 +101,7 @@ test('half of a trace is marked for clients of 1.0.0 too, and so is a trace that
     [createTraceId(), 404],
   ]) {
     const response = await fetch(`${gateway.url}/api/v1/traces/${id}`);
-    expect([response.status, response.headers.has('quorate-partial')]).toEqual([status, true]);
+    expect([response.status, response.headers.has('quorate-gaps')]).toEqual([status, true]);
     expect(await response.text()).not.toContain('refund');
   }
 });
@@ -153,10 +152,4 @@ test('an alert check uses the evidence of the reachable cell', async () => {
   });
   const rule = { tenant: 'default', traces: parseQuery('{step=payment} !{step=ledger}').traces } as TraceRule;
   expect(await check(rule, [traceId, createTraceId()])).toEqual(new Set([traceId]));
-});
-
-test('an alert check of 1.0.0 finds neither a timeout nor a missing cell, which would discard the evidence', async () => {
-  const response = await fetch(`${gateway.url}/api/v1/traces?q=step=ledger`);
-  expect(await response.json()).toMatchObject({ truncated: false, traces: [{ traceId }] });
-  expect(parseLegacyGapHeaders(response.headers)).toEqual([{ kind: 'not-searched', reason: 'sample' }]);
 });

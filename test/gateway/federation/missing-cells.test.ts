@@ -15,15 +15,9 @@ beforeAll(async () => {
 });
 afterAll(() => setup.stop());
 
-// `Quorate-Partial` lists both missing cells and keywords for other causes, and `archive` is one of those keywords.
-test('a missing cell that is named like a keyword is listed a second time with the prefix "cell:"', async () => {
-  const { status, headers } = await fetch(`${url}/api/v1/traces/${traceId}?consistency=stale`);
-  expect([status, headers.get('quorate-partial')]).toEqual([200, 'archive, cell:archive']);
-});
-
 test.each(['map?', 'traces?q=user.id%3D1&'])('concurrent failures in %s count as one missing cell', async (path) => {
   const { status, headers } = await fetch(`${url}/api/v1/${path}consistency=stale`);
-  expect([status, headers.get('quorate-partial')]).toEqual([200, 'archive, cell:archive']);
+  expect([status, headers.get('quorate-gaps')]).toEqual([200, 'cell-unreachable; cell=archive']);
 });
 
 test('an MCP tool fails instead of returning part of a trace', async () => {

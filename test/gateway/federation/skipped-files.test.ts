@@ -33,11 +33,7 @@ const search = async (query: string): Promise<JsonResponse['body']> =>
 test('a lookup returns the spans of the other cells, is marked as partial, and names the file', async () => {
   failLookups();
   const { status, headers } = await fetch(`${url}/api/v1/traces/${traceId}`);
-  expect([status, headers.get('quorate-partial'), headers.get('quorate-skipped-files')]).toEqual([
-    200,
-    'archive',
-    `${fault.name}; problem=corrupt`,
-  ]);
+  expect([status, headers.get('quorate-gaps')]).toEqual([200, `faulty-file; file=${fault.name}; problem=corrupt`]);
   expect((await fetch(`${url}/jaeger/api/v3/traces/${traceId}`)).status).toBe(503);
 });
 

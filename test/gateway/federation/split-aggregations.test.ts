@@ -40,7 +40,7 @@ async function read(path: string, fromMs = startMs - 60_000) {
       ? `${url}/tempo/api/metrics/query_range?q=${path}&start=${fromMs}000000&end=${toMs}000000`
       : `${url}/api/v1/${path}&from=${fromMs}&to=${toMs}`,
   );
-  return { status: response.status, partial: response.headers.get('quorate-partial'), body: await response.json() };
+  return { status: response.status, partial: response.headers.get('quorate-gaps'), body: await response.json() };
 }
 
 const complete = { status: 200, partial: null };
@@ -63,7 +63,7 @@ describe.each([
   ['{} | sum_over_time(event.KEY)', partialMetric],
 ])('%s', (path, body) => {
   test('reports a record whose span is in another cell', async () => {
-    expect(await read(path.replaceAll('KEY', 'split'))).toMatchObject({ partial: 'search', body });
+    expect(await read(path.replaceAll('KEY', 'split'))).toMatchObject({ partial: 'split-records', body });
   });
 
   test('is complete if the span is in the same cell, in no cell, or outside the time range', async () => {

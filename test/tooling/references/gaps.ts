@@ -1,9 +1,9 @@
-/** Renders docs/gaps.md. Headers, fields, errors and exit codes come from the functions that report the gaps. */
+/** Renders docs/gaps.md. Items, errors and exit codes come from the functions that report the gaps. */
 import { toGapError } from '../../../src/api/query/gap-responses.ts';
 import { isFailureGap } from '../../../src/cli/output/gap-report.ts';
 import type { DeletionGapReason } from '../../../src/common/api-types.ts';
 import { errorCodes } from '../../../src/common/errors.ts';
-import { formatGapFields, formatGapHeaders } from '../../../src/common/gap-encoding.ts';
+import { formatGapHeaders } from '../../../src/common/gap-encoding.ts';
 import { createGap } from '../../../src/service/deletion/gaps.ts';
 import {
   deletionGapDescriptions,
@@ -125,15 +125,13 @@ ${joinParagraphs(readSections)}
 
 ## How each protocol reports a gap
 
-All HTTP APIs set \`Quorate-Gaps\` and the headers below, and Jaeger's gRPC searches and lists send them as metadata. Because clients rarely show headers, Jaeger v1 also adds a warning to the trace, Tempo v2 sets the status \`PARTIAL\`, and [MCP tools](tools.md) add a note. Zipkin, Jaeger v3 and Jaeger gRPC cannot mark a trace as partial, so a lookup adds a warning to a span, or fails.
+All HTTP APIs set \`Quorate-Gaps\`, and Jaeger's gRPC searches and lists send it as metadata. Because clients rarely show headers, Jaeger v1 also adds a warning to the trace, Tempo v2 sets the status \`PARTIAL\`, and [MCP tools](tools.md) add a note. Zipkin, Jaeger v3 and Jaeger gRPC cannot mark a trace as partial, so a lookup adds a warning to a span, or fails.
 
 Jaeger and Zipkin responses have no closing field, so a gap that they encounter after the headers appears only as that warning or error. Event streams never end, so their headers describe the time of the request. Requests for the state of a single cluster, such as its status or alerts, report [other cells](cells.md) in \`Quorate-Skipped-Cells\` instead.
 
-In new clients, use \`Quorate-Gaps\` or \`gaps\`. The other headers and fields do not distinguish all kinds, and in a [search](http.md#search-for-traces) under \`/api/v1\`, \`Quorate-Partial\` omits expiry, timeouts and further pages.
+A search also lists every faulty archive file in \`skippedFiles\`. The header \`Quorate-Unsettled\` and the search field \`expired\` only repeat a gap, and the next release may remove them.
 
-${renderTable(['Gap', 'Other headers', 'Search fields', 'Lookup in Zipkin, Jaeger v3 or gRPC', 'Exit code'], readGaps.map(toProtocolRow))}
-
-\`Quorate-Partial\` mixes keywords with the names of unreachable cells. For example, \`expired, eu\` means that spans have expired, and that the cell \`eu\` did not respond. A cell that is named like a keyword is listed a second time, with a prefix: \`archive, cell:archive\` means that the cell \`archive\` did not respond, whereas \`archive\` alone refers to the archive.
+${renderTable(['Gap', 'Lookup in Zipkin, Jaeger v3 or gRPC', 'Exit code'], readGaps.map(toProtocolRow))}
 
 ## Accuracy of counts
 
@@ -161,17 +159,10 @@ ${joinParagraphs(reasons.map((reason) => renderDeletionGap(reason, deletionGapDe
 }
 
 function toProtocolRow({ title, example, absentFrom = [] }: ReadGapDescription): string[] {
-  const headers = Object.entries(formatGapHeaders([example]))
-    .filter(([name]) => name !== 'quorate-gaps')
-    .map(([name, value]) => `${name.replaceAll(/\b\w/g, (letter) => letter.toUpperCase())}: ${value}`);
   const error = toGapError([example]);
   const lookupResult = error === null ? 'Warning' : `Error (${errorCodes[error.code].http})`;
   return [
     title,
-    headers.map(formatCode).join(', '),
-    Object.keys(formatGapFields([example]))
-      .map(formatCode)
-      .join(', '),
     absentFrom.includes('lookups') ? '' : lookupResult,
     absentFrom.includes('cli') ? '' : String(Number(isFailureGap(example))),
   ];

@@ -8,7 +8,7 @@ test.each([
   ['is complete', 1, 1, {}, false],
   ['reaches the trace limit', 20, 1, {}, true],
   ['omits spans of a trace', 1, 5, {}, true],
-  ['times out', 1, 1, { 'quorate-partial': 'time' }, true],
+  ['times out', 1, 1, { 'quorate-gaps': 'not-searched; reason=time' }, true],
 ])('reports whether links may be missing if the search %s', async (_, length, matched, headers, isPartial) => {
   const spanSets = [{ matched, spans: [{ spanID: 'b1', startTimeUnixNano: '1000000' }] }];
   const traces = Array.from({ length }, () => ({ traceID: 'a1', spanSets }));

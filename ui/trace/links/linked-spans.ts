@@ -3,6 +3,7 @@
  * direction requires a search.
  */
 import type { TraceOverview } from '../../../src/common/api-types.ts';
+import { parseGapHeaders } from '../../../src/common/gap-encoding.ts';
 import { buildRequestPath, getJson, sendRequest } from '../../api.ts';
 import { toMs, toNs } from '../../format.ts';
 
@@ -56,7 +57,7 @@ export async function fetchIncomingLinks(query: LinkQuery, signal: AbortSignal):
   const response = await sendRequest(path, { signal });
   const { traces } = (await response.json()) as TempoSearchResponse;
   const isPartial =
-    response.headers.has('quorate-partial') ||
+    parseGapHeaders(response.headers).length > 0 ||
     traces.length >= maxResults ||
     traces.some(({ spanSets = [] }) => spanSets.some(({ matched, spans }) => matched > spans.length));
   const linkedSpans = traces

@@ -21,7 +21,7 @@ function getListedFromMs(search: ListState | null): number {
 
 /** Listed traces are plotted individually, so a sampled chart is complete as far back as the list reaches. */
 export function getChartCoverage(
-  { fromMs, stepMs, counts, searchedTo, sample, expired }: TraceHistogram,
+  { fromMs, stepMs, counts, searchedTo, sample, hasExpired }: TraceHistogram,
   search: ListState | null,
   expiredToMs: number,
   zone: TimeZone,
@@ -36,7 +36,7 @@ export function getChartCoverage(
     ),
   );
   if (completeFromMs <= fromMs)
-    return { completeFromMs: null, note: expired === true ? 'Part of this time range has expired.' : '' };
+    return { completeFromMs: null, note: hasExpired === true ? 'Part of this time range has expired.' : '' };
   const subject =
     completeFromMs === endMs ? 'This time range' : `The hatched time before ${formatClock(completeFromMs, zone)}`;
   const reason = expiredToMs >= completeFromMs ? ', because spans have expired' : '';

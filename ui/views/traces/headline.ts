@@ -103,20 +103,20 @@ function formatTraceCount(traceCount: HeadlineInput['traceCount'], listedCount: 
 
 /** Whether part of the chart's range has expired. The list's flag does not show this, as it can reach further back. */
 export const hasExpiredTime = ({ histogram, traceCount }: HeadlineInput): boolean =>
-  histogram?.expired === true || (traceCount?.expiredToMs ?? 0) > 0;
+  histogram?.hasExpired === true || (traceCount?.expiredToMs ?? 0) > 0;
 
 /** An incomplete count cannot show that none or all failed. */
 export function formatFailedClause(
-  { searchedTo, expired }: TraceHistogram,
+  { searchedTo, hasExpired }: TraceHistogram,
   failedCount: number,
   count: number,
 ): string {
-  if (searchedTo === null && expired !== true) return `, ${describeFailedCount(failedCount, count)} failed`;
+  if (searchedTo === null && hasExpired !== true) return `, ${describeFailedCount(failedCount, count)} failed`;
   return failedCount === 0 ? '' : `, ${formatCount(failedCount)} failed`;
 }
 
 /** Returns the prefix for an inexact count: older spans may be missing, and resent exports may be counted twice. */
-export function getCountQualifier({ counted: accuracy, counts, sample, searchedTo, expired }: TraceHistogram) {
+export function getCountQualifier({ counted: accuracy, counts, sample, searchedTo, hasExpired }: TraceHistogram) {
   const hasDuplicates = typeof accuracy === 'object' && 'atMost' in accuracy && accuracy.atLeast < accuracy.atMost;
   // Log records in another cell than their spans can make a count too low as well.
   if (
@@ -126,7 +126,7 @@ export function getCountQualifier({ counted: accuracy, counts, sample, searchedT
     accuracy.atMost > counts.reduce((a, b) => a + b, 0)
   )
     return 'about ';
-  if (searchedTo === null && expired !== true) return hasDuplicates ? 'at most ' : '';
+  if (searchedTo === null && hasExpired !== true) return hasDuplicates ? 'at most ' : '';
   return hasDuplicates ? 'about ' : 'at least ';
 }
 

@@ -1,6 +1,6 @@
 /** The footer of the list, which states how complete the results are. */
 import { parseGapFields } from '../../../src/common/gap-encoding.ts';
-import { isUndecidedGap, undecidedTracesMessage } from '../../../src/common/gaps.ts';
+import { hasGap, isUndecidedGap, undecidedTracesMessage } from '../../../src/common/gaps.ts';
 import { formatBytes, pluralize, formatCount, formatTime, toMs, type TimeZone } from '../../format.ts';
 import { isCappedList, type SearchState } from './search.ts';
 import { countTruncatedTraces } from './span-list.ts';
@@ -28,9 +28,10 @@ export function describeSearchCoverage(
     else if (traces.length === 0) sentences.push(`No matching ${isSpanList ? 'spans' : 'traces'}.`);
     else if (truncatedCount === 0) sentences.push('End of results.');
   }
-  if (trailer.lost === true) sentences.push('An archive file of this period was lost.');
-  else if (trailer.expired === true && skippedFileNames.length === 0) sentences.push('Older traces have expired.');
-  if (parseGapFields(trailer).some(isUndecidedGap)) sentences.push(undecidedTracesMessage);
+  const gaps = parseGapFields(trailer);
+  if (hasGap(gaps, 'lost')) sentences.push('An archive file of this period was lost.');
+  else if (hasGap(gaps, 'expired') && skippedFileNames.length === 0) sentences.push('Older traces have expired.');
+  if (gaps.some(isUndecidedGap)) sentences.push(undecidedTracesMessage);
   if (skippedFileNames.length > 0)
     sentences.push(
       `The list is incomplete: ${pluralize(skippedFileNames.length, 'archive file', 'archive files')} could not be read (${skippedFileNames[0]}${skippedFileNames.length > 1 ? ' and others' : ''}).`,

@@ -223,8 +223,8 @@ export function Overview({ histogram, isStale, criteria, search, traceCount, has
 }
 
 /** Whether the histogram counted every span. */
-const isFullyCounted = ({ sample, searchedTo, expired, isPart }: TraceHistogram): boolean =>
-  sample === undefined && searchedTo === null && expired !== true && isPart !== true;
+const isFullyCounted = ({ sample, searchedTo, hasExpired, isPart }: TraceHistogram): boolean =>
+  sample === undefined && searchedTo === null && hasExpired !== true && isPart !== true;
 
 /** Plots the listed traces individually, because a sampled histogram can miss rare traces. */
 function buildDots(histogram: TraceHistogram, { traces }: SearchState): HeatmapDot[] {

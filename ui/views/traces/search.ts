@@ -6,6 +6,8 @@ import { signal } from '@preact/signals';
 import { hasAgents } from '../../agent-detection.ts';
 import { ApiError, buildRequestPath, streamJsonLines, type QueryParameters } from '../../api.ts';
 import { type QueryControl, runLongQuery } from '../../long-query.ts';
+import { formatGapFields, parseGapFields } from '../../../src/common/gap-encoding.ts';
+import { isPermanentGap } from '../../../src/common/gaps.ts';
 import type { ProgressReport } from '../../../src/common/query-progress.ts';
 import { recordSuccessfulSearch } from '../../search-box/saved-searches.ts';
 import { tokenVersion } from '../../token.ts';
@@ -16,6 +18,9 @@ import type { ApiResponse, WithOptional } from '../../../src/api/v1/client-types
 
 /** The last line of a search response (docs/http.md). */
 export type PageTrailer = WithOptional<Omit<ApiResponse<'searchTraces'>, 'traces'>, 'truncated'>;
+
+export const hasExpiredGap = (trailer: PageTrailer | null): boolean =>
+  trailer !== null && parseGapFields(trailer).some(isPermanentGap);
 
 export type TraceOrder = 'newest' | 'oldest' | 'longest';
 
@@ -108,7 +113,7 @@ export const isUnfiltered = ({ q, from, to, over, upTo }: SearchCriteria): boole
 
 /** Whether the search proves that no spans have been stored. Only the newest-first order covers all times. */
 export function isStoreEmpty({ criteria, traces, trailer, error }: SearchState): boolean {
-  const isComplete = error === null && trailer?.next === null && trailer.truncated !== true && trailer.expired !== true;
+  const isComplete = error === null && trailer?.next === null && trailer.truncated !== true && !hasExpiredGap(trailer);
   return isComplete && traces.length === 0 && isUnfiltered(criteria) && criteria.order === 'newest';
 }
 
@@ -160,9 +165,10 @@ export function cancelLongPage(): void {
 /** Yields the same lines as a streamed page. */
 async function* fetchLongPage(parameters: QueryParameters, control: QueryControl): AsyncGenerator<unknown, void> {
   const path = buildRequestPath('/api/v1/traces', parameters);
-  const { traces = [], ...trailer } = (await runLongQuery<{ traces?: readonly RankedTrace[] }>(path, control)).body;
+  const { body, gaps } = await runLongQuery<{ traces?: readonly RankedTrace[] }>(path, control);
+  const { traces = [], ...trailer } = body;
   yield* traces;
-  yield trailer;
+  yield { ...trailer, gaps: formatGapFields(gaps).gaps };
 }
 
 /** Requests the failed page again. */

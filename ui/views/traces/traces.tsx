@@ -41,6 +41,7 @@ import {
   loadNextPage,
   startSearch,
   type SearchCriteria,
+  hasExpiredGap,
 } from './search.ts';
 import { useSlowTraces } from './slow-traces.ts';
 import { type ListedSpan, getListedSpans, buildSpanLink } from './span-list.ts';
@@ -273,10 +274,10 @@ function ListFooter({ search, rowCount }: { readonly search: SearchState | null;
     <p class={traces.length === 0 ? 'quiet no-results' : 'quiet'}>
       <span>
         {describeSearchCoverage(search, rowCount, settings.value.zone)}
-        {trailer.expired === true ? <GapsLink /> : null}
+        {hasExpiredGap(trailer) ? <GapsLink /> : null}
       </span>{' '}
       {trailer.next === null ? null : <button onClick={loadNextPage}>Load more</button>}{' '}
-      {trailer.expired === true && criteria.includesArchive !== true && criteria.order === 'newest' ? (
+      {hasExpiredGap(trailer) && criteria.includesArchive !== true && criteria.order === 'newest' ? (
         <ArchiveSearchButton criteria={criteria} />
       ) : null}{' '}
       {traces.length === 0 && trailer.next === null ? (

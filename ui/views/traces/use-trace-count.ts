@@ -6,7 +6,7 @@ import { getLongJson } from '../../long-query.ts';
 import { type LongQueryState, useLongQuery } from '../../shared/use-long-query.ts';
 import { countListedTraces, type TraceCount } from './headline.ts';
 import { getChartPeriod, isRootOnlyQuery } from './search-period.ts';
-import { getCountQuery, type SearchCriteria, type SearchState } from './search.ts';
+import { hasExpiredGap, getCountQuery, type SearchCriteria, type SearchState } from './search.ts';
 
 function needsCount(criteria: SearchCriteria, histogram: TraceHistogram | null, search: SearchState | null): boolean {
   if (histogram === null || search?.trailer == null) return false;
@@ -23,7 +23,7 @@ export function useTraceCount(
   const { from, to, over, upTo } = criteria;
   const isCounting = needsCount(criteria, histogram, search);
   // Only an aggregation reports which time has expired. Counting spans is the cheapest one.
-  const needsExpiry = histogram?.expired === true || search?.trailer?.expired === true;
+  const needsExpiry = histogram?.hasExpired === true || hasExpiredGap(search?.trailer ?? null);
   const parameters = {
     ...getChartPeriod({ q: getCountQuery(criteria), from, to }),
     over,

@@ -8,7 +8,6 @@ export const gapFields = {
     strings.optional(),
     'The items of `Quorate-Gaps`, and any gaps found after the headers were sent. Absent if there are none. In NDJSON, only the last line has it.',
   ],
-  expired: [marker, 'Present if retention has deleted a part of the time range.'],
-  lost: [marker, 'Present with `expired` if an archive file of the time range was lost.'],
+  expired: [marker, 'Present if `gaps` has `expired` or `lost`. Prefer `gaps`.'],
   skippedFiles: [z.array(fileFault).optional(), 'Unreadable archive files. If present, the result is incomplete.'],
 } as const;

@@ -104,7 +104,6 @@ export const spanHistogram = object({
     'Present if the counts are based on a sample.',
   ],
   ...gapFields,
-  expired: [marker, 'Present on the last line of NDJSON if part of the time range has expired.'],
   isPart: [marker, 'Marks an intermediate result in NDJSON.'],
 });
 

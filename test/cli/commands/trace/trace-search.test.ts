@@ -263,7 +263,7 @@ There is no term "eror". Did you mean error?
         archiveExtent === null
           ? {}
           : { '/api/v1/traces/archived': respondWithJson(200, { ...archiveExtent, bytes: 1 }) };
-      const { url } = await startMockNode([respondWithLines({ ...finalTrailer, expired: true })], routes);
+      const { url } = await startMockNode([respondWithLines({ ...finalTrailer, gaps: ['expired'] })], routes);
       expect((await search(url, 'error', ...flags)).stdout.split('service names. ')[1]).toBe(`${text}\n`);
     },
   );
