@@ -1,6 +1,7 @@
 /** Registers the route plugins of a node. The OTLP route is registered in server.ts. */
 import type { FastifyInstance } from 'fastify';
 import { archiveRoutes } from './admin/archive-routes.ts';
+import { checkUpgradeBarrier } from './admin/barrier-check.ts';
 import { cellRoutes } from './admin/cell-routes.ts';
 import { clusterRoutes } from './admin/cluster-routes.ts';
 import { healthRoutes } from './admin/health-routes.ts';
@@ -48,6 +49,7 @@ export const createServer = (options: ApiOptions): Promise<HttpServer> =>
     const loopDelay = new EventLoopMonitor(options.clock);
     server.addHook('onClose', async () => loopDelay.close());
     const statusOptions = { ...options, loopDelay };
+    checkUpgradeBarrier(server, options.cluster);
     // The OTLP route is registered earlier and compresses its own responses.
     server.addHook('onSend', compressResponse);
     await server.register(zipkinIngestRoutes, { ...options, prefix: '/zipkin' });

@@ -242,9 +242,10 @@ export class Archiver {
     return this.#backoff.nextDelayMs();
   }
 
+  /** Null unless this node is the leader, and is past the upgrade barrier. */
   get #leaderGroup(): LogGroup | null {
-    const { group } = this.#node;
-    return group?.replica.status.role === 'leader' ? group : null;
+    const { group, context } = this.#node;
+    return group?.replica.status.role === 'leader' && !context.barrier.isClosed ? group : null;
   }
 
   async #poll(): Promise<void> {

@@ -11,7 +11,7 @@
 import { invariant } from './invariant.ts';
 import { type Entry, entryKinds, type LogIndex } from './types.ts';
 
-/** The range of levels that a binary can read. The binary always writes the cluster's current level. */
+/** The range of levels that a binary can read. */
 export interface FormatRange {
   readonly oldest: number;
   readonly newest: number;
@@ -19,6 +19,9 @@ export interface FormatRange {
 
 /** The levels that this version can read. */
 export const supportedFormatLevels: FormatRange = { oldest: 1, newest: 17 };
+
+/** The lowest level at which this version writes. Below it, a node waits at the upgrade barrier (rule B5). */
+export const minWritableFormatLevel = 16;
 
 /** The first release that can read each level (docs/upgrade.md). */
 export const firstReleaseByFormatLevel: Readonly<Record<number, string>> = {
@@ -145,6 +148,10 @@ export function getRequiredFormatLevel({ kind, payload }: Pick<Entry, 'kind' | '
   if (isAlertDelta({ kind, payload })) return minFormatLevelForAlertDeltas;
   return isBackupListEntry({ kind, payload }) ? minFormatLevelForBackupReports : entryKinds[kind].formatLevel;
 }
+
+/** Whether a node that reads levels up to `level` can accept the entry. */
+export const isReadableAtLevel = (entry: Pick<Entry, 'kind' | 'payload'>, level: number): boolean =>
+  getRequiredFormatLevel(entry) <= level;
 
 export const encodeFormatLevel = (level: number): Uint8Array => Uint8Array.of(level);
 

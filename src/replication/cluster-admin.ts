@@ -1,4 +1,5 @@
 /** The cluster's administrative interface. Operators can use it through any node. */
+import type { QuorateError } from '../common/errors.ts';
 import type { JobStatus } from '../platform/background-job.ts';
 import type { LatencyHistogram } from '../platform/latency-histogram.ts';
 import { listReplicas } from '../raft/configuration.ts';
@@ -65,6 +66,11 @@ export class ClusterAdmin {
   /** Null until the cluster is bootstrapped. */
   get replicaStatus(): ReplicaStatus | null {
     return this.#node.group?.replica.status ?? null;
+  }
+
+  /** See `RaftNode.barrierError`. */
+  get barrierError(): QuorateError | null {
+    return this.#node.barrierError;
   }
 
   /** The safety policy, or null until the cluster is bootstrapped. */
@@ -240,6 +246,9 @@ export class ClusterAdmin {
   async requestStop(): Promise<StopDecision> {
     const { group, stoppingError } = this.#node;
     if (group === null || stoppingError !== null) return { okToStop: true, reason: 'it is not needed for quorum' };
+    // No node is ready behind the barrier, so the leader would never grant a permit.
+    if (this.barrierError !== null)
+      return { okToStop: true, reason: 'it serves no requests until the data is upgraded' };
     return group.stopCoordinator.requestStop();
   }
 

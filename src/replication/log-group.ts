@@ -51,7 +51,6 @@ import { Scrubber } from './maintenance/scrub.ts';
 import { SegmentBuilder } from './maintenance/segment-builder.ts';
 import { TracePurger } from './maintenance/trace-purger.ts';
 import { ClusterHistory, type Observation } from './membership/cluster-history.ts';
-import { adoptLeaderFormatLevel, raiseFormatLevel } from './membership/format-upgrade.ts';
 import { LeaderHealthMonitor } from './membership/leader-health.ts';
 import { LeaderRequestRouter } from './membership/leader-requests.ts';
 import { LeadershipManager } from './membership/leadership.ts';
@@ -77,6 +76,9 @@ import type { TransferClient } from './transfer/transfer-client.ts';
 import type { PeerLink } from './transport/peer-link.ts';
 import type { BootstrapRecord, Hello, PolicyReport, Transport } from './transport/transport.ts';
 import { UnpurgedBlockTracker } from './unpurged-blocks.ts';
+import type { UpgradeBarrier } from './upgrade/barrier.ts';
+import { adoptClusterFormatLevel, raiseFormatLevel } from './upgrade/format-upgrade.ts';
+import { PolicyTransition } from './upgrade/policy-transition.ts';
 
 /** The components that exist from startup, even before the node belongs to a cluster. */
 export interface NodeContext {
@@ -95,6 +97,7 @@ export interface NodeContext {
   /** The age at which entries are packed, or null if packing is off. */
   readonly packAfterMs: number | null;
   readonly formats: FormatRange;
+  readonly barrier: UpgradeBarrier;
   readonly self: ReplicaId;
   readonly bootId: BootId;
   readonly diskMonitor: DiskSpaceMonitor;
@@ -164,6 +167,7 @@ export class LogGroup {
   readonly requestRouter: LeaderRequestRouter;
   readonly markerFetcher: MarkerFetcher;
   readonly #context: NodeContext;
+  readonly #policyTransition: PolicyTransition;
   readonly #donor: Donor;
   readonly #consumers: readonly LogConsumer[];
   readonly #appendReceiver: AppendReceiver;
@@ -217,7 +221,9 @@ export class LogGroup {
     this.membership = new MembershipManager({ ...sharedDeps, localWrites });
     this.modeSwitch = new ModeSwitch({ ...sharedDeps, metadata });
     this.settings = new SharedSettings({ ...sharedDeps, metadata });
-    this.policy = new PolicyGuard({ ...sharedDeps, metadata, localWrites, settings: this.settings });
+    const transition = new PolicyTransition({ ...sharedDeps, metadata, localWrites });
+    this.#policyTransition = transition;
+    this.policy = new PolicyGuard({ ...sharedDeps, metadata, localWrites, transition, settings: this.settings });
     this.leadership = new LeadershipManager(sharedDeps);
     const { leadership, readiness } = this;
     this.stopCoordinator = new StopCoordinator({ ...sharedDeps, leadership, readiness, broadcastReport });
@@ -229,10 +235,7 @@ export class LogGroup {
       index,
       isUnpurged,
       isLearner: () => !isVoter(replica.configuration.configuration, self),
-      // A node that is catching up reaches the entry that raised the format level only after all older entries.
-      getClusterFormatLevel: () =>
-        Math.max(replica.status.formatLevel, ...context.peers.connected.map(({ formatLevel }) => formatLevel ?? 0)),
-      recordCommitAndFormatLevel: (level) => replica.recordCommitAndFormatLevel(level),
+      recordCommit: () => replica.recordCommit(),
     });
     const isPacking = (): boolean => this.packer.status.state === 'on';
     this.#segmentBuilder = new SegmentBuilder({ ...context, index, isUnpurged, isPacking });
@@ -240,8 +243,6 @@ export class LogGroup {
     this.runIndexer = new RunIndexer({
       ...context,
       isLearner: () => !isVoter(replica.configuration.configuration, self),
-      getFormatLevel: () => replica.status.formatLevel,
-      recordCommitAndFormatLevel: (level: number) => replica.recordCommitAndFormatLevel(level),
       columnCacheBytes: context.segments.capacityBytes,
       ingestMonitor: components.ingestMonitor,
       isPurging: () => this.purger.isActive,
@@ -374,11 +375,7 @@ export class LogGroup {
       ...options,
       consumers,
       metadata,
-      packSender: new PackSender({
-        ...context,
-        getCommonFormatLevel: (peer) =>
-          Math.min(context.formats.newest, context.peers.get(peer)?.hello.formats.newest ?? 0),
-      }),
+      packSender: new PackSender(context),
       getReportedLastIndex: (peer) => context.peers.get(toNodeId(peer))?.report?.vitals?.last ?? emptyLog.index,
       getLocalLogEnd: () => localWrites.end,
       onMembershipChange: () => group?.onMembershipChange(),
@@ -388,7 +385,7 @@ export class LogGroup {
       // Reconnect, so that peers that cannot read the new level are rejected even if they are already connected.
       onFormatLevelChange: () => context.transport.onHelloChanged(),
       computeEntryTimeMs: (previousMs) => expiry.computeEntryTimeMs(previousMs),
-      canAcceptBlocks: () => group?.leaderHealth.canAcceptBlocks ?? false,
+      canAcceptBlocks: () => !context.barrier.isClosed && (group?.leaderHealth.canAcceptBlocks ?? false),
     });
     for (const { index: hole, reason } of log.recoveryResult.holes) logReader.reportCorruption(hole, reason);
     const components = { replica, index, expiry, localWrites, metadata, tombstoneTracker, unpurgedBlocks, history };
@@ -496,9 +493,11 @@ export class LogGroup {
 
   /** Called several times per second. */
   poll(): void {
-    const { self, formats, peers, diskMonitor } = this.#context;
+    const { self, formats, barrier, log, peers, diskMonitor } = this.#context;
     raiseFormatLevel(this.replica, { ...this.#context, self: { replica: self, version, formats } });
-    adoptLeaderFormatLevel(this.replica, peers);
+    adoptClusterFormatLevel(this.replica, peers, log.clusterId);
+    barrier.poll();
+    this.#policyTransition.poll();
     this.readiness.stallMonitor.poll();
     this.settings.poll();
     this.policy.poll();
@@ -512,15 +511,18 @@ export class LogGroup {
     // Skip flushes and purges when disk space is down to the reserve. The trace index can stay in memory.
     const hasSpace = diskMonitor.level !== 'reserve';
     if (hasSpace) for (const consumer of this.#consumers) void consumer.maybeFlush?.();
-    this.purger.poll({ canRun: hasSpace && !this.tombstoneTracker.isRebuilding });
-    this.duplicateMarker.poll();
-    this.#segmentBuilder.poll();
-    this.packer.poll();
-    this.runIndexer.poll();
+    if (!barrier.isClosed) {
+      this.purger.poll({ canRun: hasSpace && !this.tombstoneTracker.isRebuilding });
+      this.duplicateMarker.poll();
+      this.#segmentBuilder.poll();
+      this.packer.poll();
+      this.runIndexer.poll();
+    }
     this.localWrites.poll();
     this.markerFetcher.poll();
     this.leaderHealth.poll();
-    this.expiry.poll({ isPurgePending: this.purger.isPending });
+    const canTrim = !barrier.isClosed && !this.#policyTransition.isUnrecorded;
+    this.expiry.poll({ isPurgePending: this.purger.isPending, canTrim });
     this.history.update(this.#observations, this.leadership.lastTransfer);
     this.#fetchArchiveJournal();
     void this.tombstoneTracker.load();

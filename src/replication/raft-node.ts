@@ -15,7 +15,7 @@ import type { LeaderSettings } from '../common/safety-policy.ts';
 import { version } from '../common/version.ts';
 import type { Platform } from '../platform/platform.ts';
 import { hasMember } from '../raft/configuration.ts';
-import { type FormatRange, minFormatLevelForPolicy, supportedFormatLevels } from '../raft/format-level.ts';
+import { type FormatRange, supportedFormatLevels } from '../raft/format-level.ts';
 import { asBootId, asIndex, type Entry, type EntryRef, type NodeId, toNodeId, toReplicaId } from '../raft/types.ts';
 import { ArchiveJournal } from '../store/log/archive-journal.ts';
 import { withPurgedPayload } from '../store/log/entry.ts';
@@ -47,6 +47,7 @@ import {
   truncateLongString,
   unknownPurgeStatus,
 } from './transport/transport.ts';
+import { UpgradeBarrier } from './upgrade/barrier.ts';
 
 export interface RaftNodeOptions extends LogGroupStarterOptions {
   readonly platform: Platform;
@@ -134,6 +135,8 @@ export class RaftNode {
       lacking: (ref, from) => logReader.handleFetchMiss(from.node, ref),
       report: (report, from) => peers.recordReport(from, report, this.group?.replica.status.commit ?? asIndex(0)),
     });
+    const formats = options.formats ?? supportedFormatLevels;
+    const getConfiguration = () => this.group?.replica.configuration.configuration ?? null;
     this.ackLatency = new AckLatencyTracker(clock);
     this.context = {
       platform,
@@ -146,7 +149,8 @@ export class RaftNode {
       getPolicyFlags: options.getPolicyFlags ?? (() => noPolicyFlags),
       trimGuard: { current: null },
       packAfterMs: options.packAfterMs === undefined ? limits.packAfterMs : options.packAfterMs,
-      formats: options.formats ?? supportedFormatLevels,
+      formats,
+      barrier: new UpgradeBarrier({ node, logger, formats, hardState, peers, getConfiguration }),
       self: toReplicaId(node, incarnation),
       bootId,
       diskMonitor,
@@ -255,6 +259,11 @@ export class RaftNode {
     return this.group;
   }
 
+  /** The error for requests while this node is behind the upgrade barrier, or null otherwise. */
+  get barrierError(): QuorateError | null {
+    return this.group === null ? null : this.context.barrier.error;
+  }
+
   /** The error for requests while this node belongs to no cluster. */
   get noClusterError(): QuorateError {
     return new QuorateError('not-ready', this.#starter.notReadyReason);
@@ -276,8 +285,8 @@ export class RaftNode {
 
   /** Decides whether to admit a peer. If an admitted peer advertises a new address, this node dials it there. */
   #admit(hello: Hello): PeerRejection | null {
-    const { peers, addresses } = this.context;
-    const rejection = peers.admit(hello, this.#starter.clusterId);
+    const { barrier, peers, addresses } = this.context;
+    const rejection = barrier.admit(this.hello, hello) ?? peers.admit(hello, this.#starter.clusterId);
     if (rejection === null && addresses.recordAdvertisedAddress(hello)) this.#updatePeers();
     return rejection;
   }
@@ -359,13 +368,12 @@ export class RaftNode {
       if (member === this.#options.node) continue;
       const peer = peers.get(member);
       const echo = peer?.report?.timestamp;
-      const canReadPolicy = (peer?.hello.formats.newest ?? 0) >= minFormatLevelForPolicy;
       const isUnlisted =
         peer !== undefined && committed !== undefined && !hasMember(committed.configuration, peer.hello.replica);
       link.send(member, {
         ...report,
         ...(echo && { echo }),
-        ...(canReadPolicy && policy && { policy }),
+        ...(policy && { policy }),
         ...(isUnlisted && { unlistedAt: committed.index }),
       });
     }

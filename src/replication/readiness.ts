@@ -19,12 +19,14 @@ import type { Replica } from './replica/replica.ts';
 import { StallMonitor, type StallWatch } from './stall-monitor.ts';
 import { type Delivery, failedDelivery } from './transport/delivery.ts';
 import type { Transport } from './transport/transport.ts';
+import type { UpgradeBarrier } from './upgrade/barrier.ts';
 
 export interface ReadinessOptions {
   readonly self: ReplicaId;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly replica: Replica;
+  readonly barrier: Pick<UpgradeBarrier, 'reason'>;
   readonly localWrites: LocalWriteService;
   readonly consumers: readonly LogConsumer[];
   readonly hardState: HardStateFile;
@@ -52,7 +54,8 @@ export class Readiness {
 
   /** The reason why this node is not ready, or null if it is. */
   get reason(): string | null {
-    const { self, replica, localWrites, consumers, peers, linkMap, isShuttingDown, isReplayed } = this.#options;
+    const { self, replica, barrier, localWrites, consumers, peers, linkMap, isShuttingDown, isReplayed } =
+      this.#options;
     const { status, isCaughtUp } = replica;
     const { configuration } = status.configuration;
     const stallReason = this.stallMonitor.reason;
@@ -63,6 +66,8 @@ export class Readiness {
         ? 'this node is catching up with the log and will then be promoted to voter'
         : 'this node is not a member of the cluster: add it with `quorate cluster add`, or stop it and delete its data directory';
     if (isShuttingDown()) return 'this node is stopping';
+    const barrierReason = barrier.reason;
+    if (barrierReason !== null) return barrierReason;
     const catchingUpReason = 'this node is catching up with the log';
     const rebuildingConsumer = consumers.find((consumer) => consumer.isRebuilding);
     const rebuildingReason =

@@ -118,6 +118,7 @@ class Follower {
         self: n2,
         bootId: asBootId('b1'),
         logger: silentLogger,
+        barrier: { isClosed: false },
         log,
         logReader,
         hardState,

@@ -8,8 +8,7 @@ import type { LeaderSettings } from '../../src/common/safety-policy.ts';
 import type { Codec } from '../../src/platform/codec.ts';
 import { type FormatRange, supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { asNodeId, type Mode, type NodeId } from '../../src/raft/types.ts';
-import { getMessageFormatLevel } from '../../src/replication/transport/message-level.ts';
-import type { Transport } from '../../src/replication/transport/transport.ts';
+import { canReadMessage, type Transport } from '../../src/replication/transport/transport.ts';
 import type { PolicyOptions } from '../../src/service/policy-flags.ts';
 import { type TraceReadResult, TraceStore } from '../../src/service/trace-store.ts';
 import { entryKey } from '../../src/store/log/log-keys.ts';
@@ -107,8 +106,7 @@ export class ClusterNode {
             this.#cluster.appends.push({ to, entries: message.message.entries.length });
         },
         onDeliver: (_, to, message) => {
-          if (getMessageFormatLevel(message) > this.formats.newest)
-            this.#cluster.unreadableMessages.push(`${message.kind} to ${to}`);
+          if (!canReadMessage(this.formats, message)) this.#cluster.unreadableMessages.push(`${message.kind} to ${to}`);
         },
       }),
       node: this.id,

@@ -9,8 +9,7 @@ import {
   minFormatLevelForTenants,
   supportedFormatLevels,
 } from '../../src/raft/format-level.ts';
-import { getMessageFormatLevel } from '../../src/replication/transport/message-level.ts';
-import type { PeerMessage } from '../../src/replication/transport/transport.ts';
+import { canReadMessage, type PeerMessage } from '../../src/replication/transport/transport.ts';
 import type { EntryOnDisk } from './entry-on-disk.ts';
 import type { SimRandom } from './platform/random.ts';
 import type { SimNode } from './sim-node.ts';
@@ -62,7 +61,7 @@ export function checkWrittenFormat(
 /** Checks a message that has been delivered to `node`. */
 export function checkReceivedFormat(node: SimNode, message: PeerMessage): void {
   assertInvariant(
-    getMessageFormatLevel(message) <= node.formats.newest,
+    canReadMessage(node.formats, message),
     () => `U4: a message (${message.kind}) reached ${node.id}, whose binary cannot read it`,
   );
 }

@@ -5,20 +5,20 @@
  * silent: as with TCP, a dead connection is detected only after a timeout.
  */
 import { limits } from '../../src/common/limits.ts';
+import { supportedFormatLevels } from '../../src/raft/format-level.ts';
 import type { NodeId } from '../../src/raft/types.ts';
 import { decodeMessage, encodeMessage, getPayloadBytes } from '../../src/replication/transport/codec.ts';
 import { completedDelivery, type Delivery, failedDelivery } from '../../src/replication/transport/delivery.ts';
 import { FrameError } from '../../src/replication/transport/frame-header.ts';
 import { FrameReader } from '../../src/replication/transport/frame.ts';
-import { checkFormatLevel } from '../../src/replication/transport/handshake.ts';
-import { getMessageFormatLevel } from '../../src/replication/transport/message-level.ts';
-import type {
-  Channel,
-  Hello,
-  PeerMessage,
-  PeerRejection,
-  Transport,
-  TransportHandlers,
+import {
+  canReadMessage,
+  type Channel,
+  type Hello,
+  type PeerMessage,
+  type PeerRejection,
+  type Transport,
+  type TransportHandlers,
 } from '../../src/replication/transport/transport.ts';
 import { type CutKind, type NetworkFaults, noFaults, type SimLinks } from './links.ts';
 import type { SimProcess } from './platform/process.ts';
@@ -179,7 +179,7 @@ export class MessageTransport implements Transport {
   readonly #process: SimProcess;
   readonly #peers = new Map<NodeId, MessageTransport>();
   #hello: (() => Hello) | null = null;
-  #newestFormat = 0;
+  #formats = supportedFormatLevels;
   #handlers: TransportHandlers | null = null;
 
   constructor(node: NodeId, network: MessageLinks, process: SimProcess) {
@@ -191,7 +191,7 @@ export class MessageTransport implements Transport {
   async start(hello: () => Hello, handlers: TransportHandlers): Promise<void> {
     this.#handlers = handlers;
     this.#hello = hello;
-    this.#newestFormat = hello().formats.newest;
+    this.#formats = hello().formats;
     this.#network.attach(this);
   }
 
@@ -213,8 +213,6 @@ export class MessageTransport implements Transport {
   }
 
   checkHello(hello: Hello): PeerRejection | null {
-    const formatRejection = checkFormatLevel(this.hello, hello) ?? checkFormatLevel(hello, this.hello);
-    if (formatRejection !== null) return formatRejection;
     return this.#handlers?.admit(hello) ?? null;
   }
 
@@ -237,7 +235,7 @@ export class MessageTransport implements Transport {
   send(to: NodeId, channel: Channel, message: PeerMessage): boolean {
     if (!this.isOpen) return false;
     const peer = this.#peers.get(to);
-    if (peer === undefined || getMessageFormatLevel(message) > peer.#newestFormat) return false;
+    if (peer === undefined || !canReadMessage(peer.#formats, message)) return false;
     this.#network.send(this, peer, channel, message);
     return true;
   }

@@ -1,6 +1,6 @@
 /**
  * Rolling upgrades from released versions and back, with writers on all nodes (rule B4 in docs/protocol.md). No
- * acknowledged span is lost in any mix of versions. test/replication/membership/format-upgrade.test.ts covers how an
+ * acknowledged span is lost in any mix of versions. test/replication/upgrade/format-upgrade.test.ts covers how an
  * old binary reports a newer format level.
  */
 import { rmSync } from 'node:fs';

@@ -29,9 +29,16 @@ export const modules = [
  * The layers within `replication`, each of which may import only the layers before it. The files directly in that
  * directory assemble the layers.
  */
-const replicationLayers = ['transport', 'replica', 'maintenance', 'membership', 'transfer', 'ap', 'policy'].map(
-  (name) => `src/replication/${name}`,
-);
+const replicationLayers = [
+  'transport',
+  'replica',
+  'maintenance',
+  'membership',
+  'upgrade',
+  'transfer',
+  'ap',
+  'policy',
+].map((name) => `src/replication/${name}`);
 
 interface ImportRule {
   /** Files and directories that may be imported, besides the rule's own path. */

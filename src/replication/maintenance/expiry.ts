@@ -156,7 +156,7 @@ export class ExpiryCoordinator {
   }
 
   /** Called a few times per second on every node. */
-  poll({ isPurgePending }: { readonly isPurgePending: boolean }): void {
+  poll({ isPurgePending, canTrim }: { readonly isPurgePending: boolean; readonly canTrim: boolean }): void {
     const { log, packs, diskMonitor, index, retention } = this.#options;
     // Entries become deletable when the log is trimmed, or when a reader that had pinned trimmed entries finishes.
     const isUrgent = isPurgePending || diskMonitor.level !== 'ample';
@@ -165,6 +165,7 @@ export class ExpiryCoordinator {
     const isLeader = this.#replica?.status.role === 'leader';
     const expiredThroughMs = getRetentionStatus(retention, log).trimmedToMs ?? index.windows[0]?.timeMs ?? null;
     this.#clockGuard.update(this.#now, isLeader ? { expiredThroughMs } : null);
+    if (!canTrim) return;
     this.#retentionEnforcer?.poll().catch((error: unknown) => {
       // A read may fail because the node is stopping.
       if (!this.#isStopped) this.#options.fatal(toError(error));

@@ -16,7 +16,6 @@ import { BackgroundJob } from '../../platform/background-job.ts';
 import { Backoff } from '../../platform/backoff.ts';
 import type { SpaceLevel } from '../../platform/disk-space.ts';
 import type { Platform } from '../../platform/platform.ts';
-import { type FormatRange, minFormatLevelForPacks } from '../../raft/format-level.ts';
 import type { AppendOutline } from '../../raft/message.ts';
 import { asIndex, emptyLog, type Entry, type LogIndex } from '../../raft/types.ts';
 import type { WindowInfo } from '../../store/index/window-list.ts';
@@ -41,17 +40,15 @@ export interface PackerOptions extends Pick<PackRoundDeps, 'logReader' | 'isUnpu
   readonly hardState: Pick<HardStateFile, 'state'>;
   readonly index: { readonly windows: readonly WindowInfo[]; readonly flushedIndex: LogIndex };
   readonly diskMonitor: { readonly level: SpaceLevel };
-  readonly formats: FormatRange;
-  /** Returns the highest format level that this node or a peer knows to be committed. */
-  readonly getClusterFormatLevel: () => number;
-  /** Makes the commit index durable, and keeps binaries that cannot read this format level from starting. */
-  readonly recordCommitAndFormatLevel: (level: number) => Promise<void>;
+  readonly barrier: { readonly isClosed: boolean };
+  /** Makes the commit index durable. */
+  readonly recordCommit: () => Promise<void>;
   /** Whether this node is still being added to the cluster. */
   readonly isLearner: () => boolean;
 }
 
 export interface PackingStatus extends PackTotals {
-  /** `waiting` means that the cluster's format level is too low. `failed` lasts until the node restarts. */
+  /** `waiting` means that the upgrade barrier is closed. `failed` lasts until the node restarts. */
   readonly state: 'off' | 'waiting' | 'on' | 'failed';
   readonly afterMs: number | null;
   /** The estimated size of the entries that are old enough to be packed, but are not packed yet. */
@@ -135,8 +132,7 @@ export class Packer {
   get #state(): PackingStatus['state'] {
     if (this.#options.packAfterMs === null) return 'off';
     if (this.#lastError instanceof PackWriterError) return 'failed';
-    const { formats, getClusterFormatLevel } = this.#options;
-    return Math.min(formats.newest, getClusterFormatLevel()) < minFormatLevelForPacks ? 'waiting' : 'on';
+    return this.#options.barrier.isClosed ? 'waiting' : 'on';
   }
 
   /**
@@ -241,12 +237,8 @@ export class Packer {
 
   /** Runs one round. Resolves with false if it made no progress. */
   async #pack(range: PendingRange): Promise<boolean> {
-    const { platform, log, packs, hardState, recordCommitAndFormatLevel } = this.#options;
-    const isRecorded = (): boolean =>
-      hardState.state !== null &&
-      hardState.state.commit >= range.last &&
-      hardState.state.formatLevelWritten >= minFormatLevelForPacks;
-    if (!isRecorded()) await recordCommitAndFormatLevel(minFormatLevelForPacks);
+    const { platform, log, packs, hardState, recordCommit } = this.#options;
+    if ((hardState.state?.commit ?? 0) < range.last) await recordCommit();
     const last = asIndex(Math.min(range.last, hardState.state?.commit ?? 0));
     if (last < range.first) return false;
     const deps = {

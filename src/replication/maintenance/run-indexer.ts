@@ -23,12 +23,11 @@ import type { PackerOptions } from './packer.ts';
 
 export interface RunIndexerOptions extends Pick<
   PackerOptions,
-  'platform' | 'limits' | 'log' | 'packs' | 'hardState' | 'isLearner' | 'recordCommitAndFormatLevel'
+  'platform' | 'limits' | 'log' | 'packs' | 'hardState' | 'isLearner'
 > {
   readonly logger: Logger;
   readonly diskMonitor: Pick<DiskSpaceMonitor, 'status'>;
   /** Returns the format level that this node knows to be committed. */
-  readonly getFormatLevel: () => number;
   readonly columnCacheBytes: number;
   readonly ingestMonitor: Pick<IngestMonitor, 'isIdle'>;
   /** A purge waits for the workers' tasks, and would drop many of the new runs again. */
@@ -120,7 +119,6 @@ export class RunIndexer {
   async #run(): Promise<void> {
     await this.#evict();
     for (let run = this.#findNextRun(); run !== undefined; run = this.#findNextRun()) {
-      await this.#recordFormatLevel();
       this.#logBacklog();
       const index = await this.#tryBuild(run);
       if (index === null || this.job.isStopped) continue;
@@ -148,21 +146,15 @@ export class RunIndexer {
 
   /** Indexing would delay a learner's promotion. */
   #findNextRun(): RunPacks | undefined {
-    const { platform, isLearner, isPurging, getFormatLevel } = this.#options;
-    if (this.job.isStopped || isLearner() || isPurging() || getFormatLevel() < minFormatLevelForIndexing)
-      return undefined;
+    const { platform, isLearner, isPurging, hardState } = this.#options;
+    // The level in the hard state keeps a binary that cannot read run indexes from opening the data directory.
+    const formatLevel = hardState.state?.formatLevel ?? 0;
+    if (this.job.isStopped || isLearner() || isPurging() || formatLevel < minFormatLevelForIndexing) return undefined;
     const nowMs = platform.clock.monotonicMs();
     const isDue = (info: PackInfo): boolean => (this.#retryTimesMs.get(info) ?? nowMs) <= nowMs;
     const run = this.#plannedRuns.find((packs) => packs.every(isDue));
     const packBytes = run?.reduce((sum, { bytes }) => sum + bytes, 0);
     return packBytes !== undefined && this.#space.hasRoom(expectedIndexShare * packBytes) ? run : undefined;
-  }
-
-  /** Must precede the write of an index, so that an older binary does not open a store whose index it cannot read. */
-  async #recordFormatLevel(): Promise<void> {
-    const { hardState, recordCommitAndFormatLevel } = this.#options;
-    if ((hardState.state?.formatLevelWritten ?? 0) < minFormatLevelForIndexing)
-      await recordCommitAndFormatLevel(minFormatLevelForIndexing);
   }
 
   /** Resolves with null after a failure, or if the run must be planned again. The scrub repairs a corrupt pack. */

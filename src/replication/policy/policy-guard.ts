@@ -10,7 +10,6 @@ import type { Logger } from '../../common/logger.ts';
 import { type ConflictSetting, type PolicySetting, policySettings } from '../../common/safety-policy.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { waitUntil } from '../../platform/timers.ts';
-import { minFormatLevelForPolicy } from '../../raft/format-level.ts';
 import {
   emptyLog,
   type LogIndex,
@@ -29,6 +28,8 @@ import type { LocalWriteService } from '../ap/local-writes.ts';
 import type { PeerRegistry } from '../membership/peers.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { PolicyReport } from '../transport/transport.ts';
+import type { UpgradeBarrier } from '../upgrade/barrier.ts';
+import type { PolicyTransition } from '../upgrade/policy-transition.ts';
 import {
   archiveConflict,
   digestSettings,
@@ -56,6 +57,8 @@ export interface PolicyGuardOptions {
   readonly replica: Replica;
   readonly peers: PeerRegistry;
   readonly localWrites: LocalWriteService;
+  readonly barrier: Pick<UpgradeBarrier, 'isClosed'>;
+  readonly transition: Pick<PolicyTransition, 'isUnrecorded' | 'hasPreUpgradeBlocks'>;
   readonly settings: Pick<SharedSettings, 'plannedRecord'>;
   readonly fatal: (error: Error) => void;
 }
@@ -85,8 +88,6 @@ interface Evaluation {
 }
 
 const pollIntervalMs = 10;
-/** An export can wait for one deadline each in the queue, in `waitUntilWritable` and as a proposal. */
-const maxWriteLifetimeMs = 3 * limits.writeDeadlineMs;
 
 const hasConflictIn = (conflicts: readonly PolicyConflict[], settings: readonly ConflictSetting[]): boolean =>
   conflicts.some(({ setting }) => settings.includes(setting));
@@ -95,8 +96,6 @@ export class PolicyGuard {
   readonly #options: PolicyGuardOptions;
   #cachedEvaluation: Evaluation | null = null;
   #hasCaughtUp = false;
-  /** The monotonic time at which this process first saw the format level for policies. */
-  #upgradedAtMs: number | null = null;
   #loggedAlarm: string | null = null;
   #stopped = false;
 
@@ -119,12 +118,6 @@ export class PolicyGuard {
     return (this.#cachedEvaluation = { state, flags, record, conflicts, digests, reportedSettings, withdrawn });
   }
 
-  /** Whether the cluster began below the format level for policies, and has not recorded one since. */
-  get #isUnrecorded(): boolean {
-    const { metadata, replica } = this.#options;
-    return metadata.current.policy === undefined && replica.base.formatLevel < minFormatLevelForPolicy;
-  }
-
   #toRecord(state: PolicyState | undefined): PolicyRecord {
     const epoch = getClusterEpoch(this.#options.log.clusterId ?? '');
     if (state?.epoch === epoch) return state;
@@ -138,14 +131,15 @@ export class PolicyGuard {
         ...(retention && { retention: withoutRetentionValues(retention) }),
       };
     }
+    const { isUnrecorded } = this.#options.transition;
     return {
       epoch,
       policy: emptyPolicy,
       versions: { auth: 0, 'client-certificates': 0, tenants: 0, redaction: 0 },
       hadTenants: false,
       history: [],
-      preUpgradeRedactions: this.#isUnrecorded ? null : [],
-      preUpgradeIndex: this.#isUnrecorded ? null : emptyLog.index,
+      preUpgradeRedactions: isUnrecorded ? null : [],
+      preUpgradeIndex: isUnrecorded ? null : emptyLog.index,
     };
   }
 
@@ -202,13 +196,10 @@ export class PolicyGuard {
     return index > replica.status.applied && !replica.base.configuration.voters.includes(self);
   }
 
-  /** Whether neither this node's log nor a peer shows the policy (rule SP6). A peer of an older release rules one out. */
+  /** Whether neither this node's log nor a peer shows the policy (rule SP6). */
   get #isPolicyUnknown(): boolean {
     return (
-      this.#isJoining &&
-      this.#options.peers.connected.every(
-        ({ node, formats }) => formats.newest >= minFormatLevelForPolicy && this.#getReport(node)?.recorded == null,
-      )
+      this.#isJoining && this.#options.peers.connected.every(({ node }) => this.#getReport(node)?.recorded == null)
     );
   }
 
@@ -272,7 +263,7 @@ export class PolicyGuard {
   }
 
   get report(): PolicyReport {
-    const { getPolicyFlags, hasArchive, hardState } = this.#options;
+    const { getPolicyFlags, hasArchive, hardState, transition } = this.#options;
     const { record, digests } = this.#evaluation;
     return {
       ...getPolicyFlags(),
@@ -285,7 +276,7 @@ export class PolicyGuard {
         ),
       recorded: this.#isJoining ? null : { policy: record.policy, versions: record.versions },
       durableIndex: this.#durableIndex,
-      hasPreUpgradeBlocks: this.#hasPreUpgradeBlocks,
+      hasPreUpgradeBlocks: transition.hasPreUpgradeBlocks,
     };
   }
 
@@ -296,22 +287,13 @@ export class PolicyGuard {
 
   /** Stores the digests of this node's settings, unless the stored ones may stand for a missed entry (rule SP6). */
   #saveSettings(): void {
-    const { hardState, replica, fatal } = this.#options;
+    const { barrier, hardState, replica, fatal } = this.#options;
     const state = hardState.requestedState;
     const { digests, reportedSettings = [], withdrawn } = this.#evaluation;
     if (state === null || isDeepStrictEqual(digests, reportedSettings)) return;
-    if (state.formatLevelWritten < minFormatLevelForPolicy || this.#durableIndex < this.#appliedIndex) return;
+    if (barrier.isClosed || this.#durableIndex < this.#appliedIndex) return;
     if (withdrawn.length === 0 || replica.isCaughtUp)
       hardState.write({ ...state, reportedSettings: digests }).catch(fatal);
-  }
-
-  get #hasPreUpgradeBlocks(): boolean {
-    const { clock, localWrites } = this.#options;
-    if (this.#upgradedAtMs === null || localWrites.isBacklogUnknown) return true;
-    const settledForMs = clock.monotonicMs() - this.#upgradedAtMs - maxWriteLifetimeMs;
-    // An age of 0 is unknown.
-    const { blocks, ageMs } = localWrites.unreplicated;
-    return settledForMs < 0 || (blocks > 0 && (ageMs === 0 || ageMs >= settledForMs));
   }
 
   /** Returns null unless the node is connected, and its current process has reported its flags. */
@@ -330,8 +312,6 @@ export class PolicyGuard {
     this.#hasCaughtUp ||= isCaughtUp;
     // A node that is catching up passes through obsolete policies.
     if (isCaughtUp || isLeaderless) this.#logConflicts();
-    if (status.formatLevel < minFormatLevelForPolicy) return;
-    this.#upgradedAtMs ??= this.#options.clock.monotonicMs();
     this.#saveSettings();
     if (status.role === 'leader') this.#proposeChanges();
   }
@@ -346,7 +326,7 @@ export class PolicyGuard {
   }
 
   #proposeChanges(): void {
-    const { replica, logger, settings } = this.#options;
+    const { replica, logger, settings, transition } = this.#options;
     const { voters, outgoing } = replica.configuration.configuration;
     const { record } = this;
     const retention = settings.plannedRecord;
@@ -356,7 +336,7 @@ export class PolicyGuard {
       replica.status.last,
     );
     // An upgraded cluster cannot trim until it has an entry, so that one does not wait for all voters.
-    if (isDeepStrictEqual(nextRecord, record) && !this.#isUnrecorded) return;
+    if (isDeepStrictEqual(nextRecord, record) && !transition.isUnrecorded) return;
     if (replica.controlProposer.proposePolicy(encodePolicyRecord(nextRecord)) !== 'appended') return;
     if (nextRecord.policy !== record.policy)
       logger.info({ policy: nextRecord.policy, versions: nextRecord.versions }, 'recording the safety policy');

@@ -3,10 +3,10 @@
  * changes, policies, alert states, lists of backups, change events (`notice` entries) and no-ops.
  *
  * These entries are validated against applied state. Except for a no-op, a proposal therefore returns `busy` until the
- * leader has applied an entry of its own term. At most one trim, `archive`, `erase` or `policy` entry is unapplied at a
- * time, because each changes what the next may contain.
+ * leader has applied an entry of its own term, and while the upgrade barrier is closed. At most one trim, `archive`,
+ * `erase` or `policy` entry is unapplied at a time, because each changes what the next may contain.
  */
-import { getRequiredFormatLevel, minFormatLevelForPolicy } from '../../raft/format-level.ts';
+import { isReadableAtLevel } from '../../raft/format-level.ts';
 import type { ProposeResult } from '../../raft/options.ts';
 import type { Raft } from '../../raft/raft.ts';
 import {
@@ -19,7 +19,7 @@ import {
   zeroHash,
 } from '../../raft/types.ts';
 import { type ArchiveRecord, encodeArchiveRecord } from '../../store/log/archive-record.ts';
-import { decodeTombstoneRecord, getDeletionFormatLevel } from '../../store/log/tombstone-record.ts';
+import { decodeTombstoneRecord } from '../../store/log/tombstone-record.ts';
 import { hashPayload } from '../../store/log/entry.ts';
 import { getFullStateIndex } from '../../store/log/alert-record.ts';
 import { getArchiveState, encodeMode, getTrimLimit, toStoredMetadata } from '../../store/log/log-metadata.ts';
@@ -27,7 +27,7 @@ import { encodeTrim } from '../../store/log/trim-record.ts';
 import type { Applier } from './applier.ts';
 import type { ReplicaOptions } from './replica-options.ts';
 
-export interface ControlProposerDeps extends Pick<ReplicaOptions, 'metadata' | 'log'> {
+export interface ControlProposerDeps extends Pick<ReplicaOptions, 'metadata' | 'log' | 'barrier'> {
   readonly core: Raft;
   readonly applier: Pick<Applier, 'applied' | 'appliedTerm'>;
   readonly isStopped: () => boolean;
@@ -61,17 +61,12 @@ export class ControlProposer {
     const { index } = base.position;
     const { metadata } = this.#deps;
     if (index <= this.#core.base.position.index || index > this.#deps.applier.applied) return 'busy';
-    // The previous leader may have left an `archive` entry, which will limit trimming once it is applied.
-    if (this.#deps.applier.appliedTerm !== this.#core.term) return 'busy';
     if (index > getTrimLimit(metadata.current, this.#deps.log.clusterId) || this.#hasPendingExclusiveEntry)
       return 'busy';
-    // Until the first `policy` entry, only the old base shows that the log has spans with unrecorded rules (rule SP4).
-    const isUnrecorded = metadata.current.policy === undefined && this.#core.base.formatLevel < minFormatLevelForPolicy;
-    if (isUnrecorded && base.formatLevel >= minFormatLevelForPolicy) return 'busy';
     // The alert state can exceed a megabyte, so a base repeats it only if its last full copy leaves the log (rule AL1).
     const { alerts, ...withoutAlerts } = metadata.current;
     const facts = toStoredMetadata(getFullStateIndex(alerts) > index ? withoutAlerts : metadata.current);
-    return this.#propose('trim', encodeTrim({ ...base, facts }));
+    return this.#proposeWhenReady('trim', encodeTrim({ ...base, facts }));
   }
 
   /**
@@ -90,7 +85,6 @@ export class ControlProposer {
     const newest = this.#deps.metadata.current.erased?.newest.hash ?? zeroHash;
     const record = decodeTombstoneRecord(payload);
     if (record.previous.hash !== newest || this.#hasPendingExclusiveEntry) return 'busy';
-    if (getDeletionFormatLevel(record) > this.#core.formatLevel) return 'busy';
     return this.#proposeWhenReady('erase', payload);
   }
 
@@ -150,11 +144,11 @@ export class ControlProposer {
     return this.#hasPendingExclusiveEntry ? 'busy' : this.#proposeWhenReady('notice', payload);
   }
 
-  /** Returns `busy` if the format level is too low, or if this leader has not applied an entry of its own term yet. */
+  /** Returns `busy` until the format level allows the entry, and this leader has applied an entry of its own term. */
   #proposeWhenReady(kind: ControlKind, payload: Uint8Array): ProposeResult {
     if (!this.#isLeader) return 'not-leader';
-    const isReadable = getRequiredFormatLevel({ kind, payload }) <= this.#core.formatLevel;
-    if (!isReadable || this.#deps.applier.appliedTerm !== this.#core.term) return 'busy';
+    if (this.#deps.barrier.isClosed || !isReadableAtLevel({ kind, payload }, this.#core.formatLevel)) return 'busy';
+    if (this.#deps.applier.appliedTerm !== this.#core.term) return 'busy';
     return this.#propose(kind, payload);
   }
 

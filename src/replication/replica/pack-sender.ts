@@ -3,7 +3,6 @@
  * in docs/protocol.md). A pack usually ends after the range that the Raft core asked for. Sending more is safe, because
  * packed entries are committed. The following ranges then omit the entries that are already in flight.
  */
-import { minFormatLevelForPackTransfer } from '../../raft/format-level.ts';
 import type { AppendRange } from '../../raft/message.ts';
 import { asIndex, type LogIndex, type LogPosition, type NodeId, type ReplicaId, toNodeId } from '../../raft/types.ts';
 import type { PackInfo } from '../../store/packs/pack-catalog.ts';
@@ -13,8 +12,6 @@ import type { PeerLink } from '../transport/peer-link.ts';
 export interface PackSenderOptions {
   readonly packs: Pick<PackedLogStore, 'catalog' | 'readIntactPack'>;
   readonly link: PeerLink;
-  /** Returns the highest format level that both this node and the peer support. */
-  readonly getCommonFormatLevel: (peer: NodeId) => number;
 }
 
 /** The state of one replication session. */
@@ -43,10 +40,9 @@ export class PackSender {
 
   /** Returns the first pack that has entries of the range and can be sent to its follower, or null. */
   findPack(range: AppendRange): PackInfo | null {
-    const { packs, getCommonFormatLevel } = this.#options;
+    const { packs } = this.#options;
     const { to, previousIndex, lastIndex } = range;
     if (previousIndex >= Math.min(lastIndex, packs.catalog.last)) return null;
-    if (getCommonFormatLevel(toNodeId(to)) < minFormatLevelForPackTransfer) return null;
     const { rejectedThrough } = this.#getTransfer(range);
     const infos = packs.catalog.list(previousIndex + 1, lastIndex);
     return infos.find(({ state, last }) => state === 'packed' && last > rejectedThrough) ?? null;

@@ -53,6 +53,8 @@ export interface ReplicaOptions {
   /** Returns the end of a peer's log, as of its last report. */
   readonly getReportedLastIndex: (peer: ReplicaId) => LogIndex;
   readonly packSender?: PackSender;
+  /** While it is closed, the leader appends only what Raft itself needs (rule B5). */
+  readonly barrier: { readonly isClosed: boolean };
   /** Whether the leader may append blocks right now. Defaults to always. */
   readonly canAcceptBlocks?: () => boolean;
   /** Stops the node after a failed write or a violated invariant (rule A5). Called at most once. */

@@ -90,8 +90,6 @@ export class Replica {
   #lastNotifiedBaseIndex: LogIndex;
   #lastNotifiedConfigurationIndex: LogIndex | null = null;
   #lastNotifiedFormatLevel: number;
-  /** A format level that the data directory requires, although the log may not have reached it yet. */
-  #requiredFormatLevel = 0;
   readonly #followerLag: FollowerLagTracker;
   /** Whether an iteration is scheduled but has not started. */
   #isScheduled = false;
@@ -235,13 +233,9 @@ export class Replica {
     this.#runOrFail(() => void this.#writeHardState().catch(this.#fatal));
   }
 
-  /**
-   * Makes the commit index durable, and keeps binaries that cannot read `level` from opening the data directory. The
-   * cluster must have committed that level.
-   */
-  async recordCommitAndFormatLevel(level: number): Promise<void> {
+  /** Makes the commit index durable. */
+  async recordCommit(): Promise<void> {
     if (this.#stopped) throw new Error('the replica has stopped');
-    this.#requiredFormatLevel = Math.max(this.#requiredFormatLevel, level);
     await this.#writeHardState().catch((error: unknown) => {
       this.#fatal(error);
       throw error;
@@ -469,7 +463,7 @@ export class Replica {
       own: this.#options.getLocalLogEnd() ?? state.own,
       configuration: isNewer ? committedConfiguration : recordedConfiguration,
       formatLevel: Math.max(state.formatLevel, this.#core.formatLevel),
-      formatLevelWritten: Math.max(state.formatLevelWritten, this.#core.formatLevelWritten, this.#requiredFormatLevel),
+      formatLevelWritten: Math.max(state.formatLevelWritten, this.#core.formatLevelWritten),
     });
   }
 
@@ -524,7 +518,7 @@ export class Replica {
     if (previousLevel === formatLevel) return;
     this.#lastNotifiedFormatLevel = formatLevel;
     this.#options.logger.info({ level: formatLevel, before: previousLevel }, 'format level raised');
-    // Records whose format follows the hard state must not have to wait for the next entry (see `selectRollupFormat`).
+    // The upgrade barrier and the formats of the indexes follow the hard state, and must not wait for the next entry.
     this.saveHardState();
     this.#options.onFormatLevelChange(formatLevel);
   }

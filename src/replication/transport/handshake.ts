@@ -1,14 +1,12 @@
 /**
  * The signals that open a connection and keep it alive (rule B3 in docs/protocol.md). The dialer sends `hello`, and the
  * other node responds with `welcome` or `refuse`. The dialer may still send `refuse` after a `welcome`. A node rejects
- * a peer that speaks another protocol version, belongs to another cluster, has the same ID or is not the expected node,
- * or if either side cannot read the other's format level.
+ * a peer that speaks another protocol version, belongs to another cluster, has the same ID or is not the expected node.
+ * `TransportHandlers.admit` then checks the rest, including the format levels.
  */
-import { getManualPagePath } from '../../common/program-files.ts';
 import { formatCertificateNames } from '../../platform/certificates.ts';
 import type { TlsIdentity } from '../../platform/pipe.ts';
 import { findClusterMismatch } from '../../raft/cluster-id.ts';
-import { firstReleaseByFormatLevel } from '../../raft/format-level.ts';
 import { isNodeId, type NodeId, toNodeId } from '../../raft/types.ts';
 import { nodeId, nullable, oneOf, optional, type Read, shortString, variants, wholeNumber } from '../../store/shape.ts';
 import { packFields, FrameError, readHeader } from './frame-header.ts';
@@ -42,8 +40,6 @@ function readRejectionCode(value: unknown): PeerRejection['code'] {
 
 /** The maximum frame size before a peer is admitted. */
 export const maxHandshakeBytes = 4 * 1024;
-/** A development build that uses the same format level numbers with different meanings, so its nodes are rejected. */
-const incompatibleVersion = '0.2.0-dev';
 
 export function encodeSignal(signal: Signal): Uint8Array[] {
   return encodeFrame(packFields(signal));
@@ -75,10 +71,6 @@ export function checkPeerCompatibility(
     const message = `${localHello.node} and ${peerHello.node} use incompatible protocol versions (${localHello.protocol} and ${peerHello.protocol}): run the same Quorate version on both`;
     return { code: 'protocol', sentence: message };
   }
-  if (peerHello.version === incompatibleVersion) {
-    const message = `${peerHello.node} runs Quorate ${peerHello.version}, which is incompatible with Quorate ${localHello.version}: stop all nodes, then restart them all on Quorate ${localHello.version}`;
-    return { code: 'protocol', sentence: message };
-  }
   if (peerHello.node === localHello.node) {
     const message = `${localHello.node} connected to itself or to another node with the same ID: give each node a unique ID and address in --cluster`;
     return { code: 'same-name', sentence: message };
@@ -86,23 +78,7 @@ export function checkPeerCompatibility(
   if (expectedNode !== null && peerHello.node !== expectedNode) {
     return createMisdirectedRejection(peerHello.node, expectedNode, localHello.node);
   }
-  return (
-    findClusterMismatch(localHello, peerHello) ??
-    checkFormatLevel(localHello, peerHello) ??
-    checkFormatLevel(peerHello, localHello)
-  );
-}
-
-/** Returns a rejection if `reader` cannot read the format level of `reporter`'s cluster, or null if it can. */
-export function checkFormatLevel(reporter: Hello, reader: Hello): PeerRejection | null {
-  const level = reporter.formatLevel;
-  if (level === null || (level >= reader.formats.oldest && level <= reader.formats.newest)) return null;
-  const context = `${reader.node} runs Quorate ${reader.version}, but the cluster is at format level ${level} according to ${reporter.node}`;
-  const message =
-    level > reader.formats.newest
-      ? `${context}: start ${reader.node} with Quorate ${firstReleaseByFormatLevel[level] ?? reporter.version} or newer`
-      : `${context}: upgrade the cluster to an intermediate version first (see ${getManualPagePath('upgrade')})`;
-  return { code: 'format-level', sentence: message };
+  return findClusterMismatch(localHello, peerHello);
 }
 
 /** Returns a rejection if TLS authentication failed, or null if the handshake may proceed. */

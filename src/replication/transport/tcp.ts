@@ -33,10 +33,10 @@ import {
   type Signal,
   checkTlsAuthentication,
 } from './handshake.ts';
-import { getMessageFormatLevel } from './message-level.ts';
 import { OutboundConnection, type OutboundConnectionOptions } from './outbound-connection.ts';
 import {
   type BrokenLink,
+  canReadMessage,
   type Channel,
   type Hello,
   type PeerMessage,
@@ -149,8 +149,8 @@ export class TcpTransport implements Transport {
     const outbound = this.#outboundConnections.get(to)?.[channel];
     // Avoid encoding a message that would be dropped. Otherwise a broken connection would cost more than a working one.
     if (outbound === undefined || !outbound.hasRoom(getPayloadBytes(message))) return false;
-    // The peer cannot read this message and would close the connection, which also carries messages that it can read.
-    if (getMessageFormatLevel(message) > (outbound.peerHello?.formats.newest ?? 0)) return false;
+    const { peerHello } = outbound;
+    if (peerHello === null || !canReadMessage(peerHello.formats, message)) return false;
     return outbound.send(encodeMessage(message));
   }
 

@@ -8,7 +8,7 @@
 import { type ErrorCode, errorCodes } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { spaceLevels } from '../../platform/disk-space.ts';
-import type { FormatRange } from '../../raft/format-level.ts';
+import { type FormatRange, isReadableAtLevel } from '../../raft/format-level.ts';
 import type { AppendReply, Message } from '../../raft/message.ts';
 import { emptyLog, type Entry, type LogBase, modes, type NodeId, type LocalPosition } from '../../raft/types.ts';
 import { policyVersions, retentionFlags, safetyPolicy } from '../../store/log/policy-record.ts';
@@ -76,6 +76,8 @@ export const hello = shape({
   version: shortString,
   /** The format levels that the node can read (rule B4). */
   formats: shape({ oldest: wholeNumber, newest: wholeNumber } satisfies ReadersOf<FormatRange>),
+  /** The node's `--max-format-level`, which `formats` already reflects. */
+  maxFormatLevel: optional(wholeNumber),
   /** The cluster's format level as the node last saw it. Null while the data directory is empty. */
   formatLevel: nullable(wholeNumber),
   /** The node's `--mode` flag. Null if it is not set, or if the node runs Quorate 0.2 (rule H13). */
@@ -452,6 +454,17 @@ export const peerMessage = variants('kind', {
     policy: optional(policyReport),
   },
 });
+
+/**
+ * Whether a peer can read the entries in a message (rule B4). A member can restart with an older binary while the entry
+ * that raises the level is uncommitted, so the handshake admits it. Transports drop such a message, as they do when a
+ * queue is full.
+ */
+export function canReadMessage({ newest }: FormatRange, message: PeerMessage): boolean {
+  if (message.kind === 'fetched') return isReadableAtLevel(message.entry, newest);
+  if (message.kind !== 'raft' || message.message.type !== 'append') return true;
+  return message.message.entries.every((appended) => isReadableAtLevel(appended, newest));
+}
 
 /** `control` carries votes, heartbeats and read rounds, so that they never queue behind bulk data (rule I4). */
 export type Channel = 'control' | 'bulk';

@@ -60,6 +60,8 @@ export async function readWithConsistency<Result extends object>(
   onLateResult: (result: Result) => void = () => undefined,
 ): Promise<Result & Freshness> {
   const group = node.requireGroup();
+  const { barrierError } = node;
+  if (barrierError !== null) throw barrierError;
   const { localWrites } = group;
   const { platform, limits } = node.context;
   const deadlineMs = platform.clock.monotonicMs() + limits.readDeadlineMs;

@@ -6,7 +6,6 @@ import { expect, test } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { Sleeper } from '../../../src/platform/timers.ts';
-import { minFormatLevelForPacks, supportedFormatLevels } from '../../../src/raft/format-level.ts';
 import { asIndex, emptyLog, type Entry } from '../../../src/raft/types.ts';
 import { Packer, type PackerOptions } from '../../../src/replication/maintenance/packer.ts';
 import { PackedLogStore } from '../../../src/store/packs/packed-log-store.ts';
@@ -36,7 +35,7 @@ function runPacker({ ageMs, corruptIndex, unpurgedIndex = corruptIndex, pollCoun
       last: { index: last },
       compactor: { compactRange: async () => undefined },
     };
-    const hardState = { state: { commit: last, formatLevelWritten: minFormatLevelForPacks } };
+    const hardState = { state: { commit: last } };
     const packer = new Packer({
       platform,
       packs,
@@ -56,9 +55,8 @@ function runPacker({ ageMs, corruptIndex, unpurgedIndex = corruptIndex, pollCoun
       },
       isUnpurged: (index) => index === unpurgedIndex,
       diskMonitor: { level: 'ample' },
-      formats: supportedFormatLevels,
-      getClusterFormatLevel: () => minFormatLevelForPacks,
-      recordCommitAndFormatLevel: async () => undefined,
+      barrier: { isClosed: false },
+      recordCommit: async () => undefined,
       isLearner: () => false,
     });
     for (let count = 0; count < pollCount; count += 1) {

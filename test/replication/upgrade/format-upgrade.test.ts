@@ -9,15 +9,14 @@ import {
   type FormatAnnouncement,
   collectAnnouncements,
   findUpgradeLevel,
-} from '../../../src/replication/membership/format-upgrade.ts';
+} from '../../../src/replication/upgrade/format-upgrade.ts';
 import packageJson from '../../../package.json' with { type: 'json' };
 import { version } from '../../../src/common/version.ts';
 import { DiskView } from '../../sim/disk-view.ts';
 import { type ClusterNode, StoreCluster } from '../../service/store-cluster.ts';
 
-/** An old node supports only level 1. */
-const oldFormats = { oldest: 1, newest: 1 };
-const newFormats = { oldest: 1, newest: 2 };
+const oldFormats = { oldest: 1, newest: 16 };
+const newFormats = { oldest: 1, newest: 17 };
 
 test('the version constant matches package.json', () => {
   expect(packageJson.version).toBe(version);
@@ -34,18 +33,18 @@ test('upgrades to the highest level that all members and learners support, and o
   const members = { ...threeVoters, learners: [{ replica: asReplicaId('n4#d'), replaces: null }] };
   const [n1, n2, n3] = [
     announce('n1#a', newFormats),
-    announce('n2#b', { oldest: 1, newest: 3 }),
+    announce('n2#b', { oldest: 1, newest: 18 }),
     announce('n3#c', newFormats),
   ];
   const findLevel = (...present: readonly FormatAnnouncement[]): number | null =>
-    findUpgradeLevel(1, collectAnnouncements(members, present));
-  expect(findLevel(n1, n2, n3, announce('n4#d', newFormats))).toBe(2);
+    findUpgradeLevel(16, collectAnnouncements(members, present));
+  expect(findLevel(n1, n2, n3, announce('n4#d', newFormats))).toBe(17);
   expect(findLevel(n1, n2, n3, announce('n4#d', oldFormats))).toBeNull();
   expect(findLevel(n1, n2, n3)).toBeNull();
   // A node that lost its disk needs the upgrade to rejoin, so its new incarnation announces in place of the old one.
-  expect(findLevel(n1, n2, announce('n3#z', newFormats), announce('n4#d', newFormats))).toBe(2);
+  expect(findLevel(n1, n2, announce('n3#z', newFormats), announce('n4#d', newFormats))).toBe(17);
   expect(findLevel(n1, n2, announce('n3#z', oldFormats), announce('n4#d', newFormats))).toBeNull();
-  expect(findUpgradeLevel(2, collectAnnouncements(threeVoters, [n1, n2, n3]))).toBeNull();
+  expect(findUpgradeLevel(17, collectAnnouncements(threeVoters, [n1, n2, n3]))).toBeNull();
 });
 
 const getLevels = (cluster: StoreCluster): unknown[] =>
@@ -68,7 +67,7 @@ function watchDisks(nodes: readonly ClusterNode[]): { views: readonly DiskView[]
   return { views, violations };
 }
 
-test('an old node holds the cluster at level 1 until it is upgraded, and then cannot be downgraded', async () => {
+test('an old node holds the cluster at level 16 until it is upgraded, and then cannot be downgraded', async () => {
   const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
   const [n1, n2, n3] = cluster.nodes;
   [n1.formats, n2.formats, n3.formats] = [newFormats, newFormats, oldFormats];
@@ -77,18 +76,18 @@ test('an old node holds the cluster at level 1 until it is upgraded, and then ca
   const { views, violations } = watchDisks(cluster.nodes);
   await cluster.write(n1, [1, 2]);
   await cluster.runFor(2_000);
-  expect(getLevels(cluster)).toEqual([1, 1, 1]);
+  expect(getLevels(cluster)).toEqual([16, 16, 16]);
   await cluster.scheduler.complete(n3.stop());
   await cluster.runFor(2_000);
-  expect(views.map((view) => view.hardState()?.formatLevelWritten)).toEqual([1, 1, 1]);
+  expect(views.map((view) => view.hardState()?.formatLevelWritten)).toEqual([16, 16, 16]);
   expect(cluster.unreadableMessages).toEqual([]);
 
   n3.formats = newFormats;
   await cluster.start(n3);
-  await cluster.runUntil(() => getLevels(cluster).every((level) => level === 2));
+  await cluster.runUntil(() => getLevels(cluster).every((level) => level === 17));
   await cluster.waitUntilCaughtUp();
   await cluster.write(n3, [3]);
-  expect(views.map((view) => view.hardState()?.formatLevelWritten)).toEqual([2, 2, 2]);
+  expect(views.map((view) => view.hardState()?.formatLevelWritten)).toEqual([17, 17, 17]);
   expect(violations).toEqual([]);
   for (const trace of [1, 2, 3]) expect(await cluster.readSpanNames(n2, trace)).toEqual([`span of ${trace}`]);
 
@@ -96,7 +95,7 @@ test('an old node holds the cluster at level 1 until it is upgraded, and then ca
   n3.formats = oldFormats;
   const counter = views[2]?.hardStateCounter;
   await expect(cluster.scheduler.complete(n3.start())).rejects.toThrow(
-    /was written by a newer version \(format level 2\): start Quorate 0\.3\.0 or newer/,
+    /was written by a newer version \(format level 17\): start Quorate 2\.0\.0 or newer/,
   );
   expect(views[2]?.hardStateCounter).toBe(counter);
   n3.formats = newFormats;
@@ -105,7 +104,7 @@ test('an old node holds the cluster at level 1 until it is upgraded, and then ca
   await cluster.waitUntilCaughtUp();
 });
 
-test('a node that lost its disk at level 1 and returns upgraded rejoins, and the level is raised', async () => {
+test('a node that lost its disk at level 16 and returns upgraded rejoins, and the level is raised', async () => {
   const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
   const [n1, n2, n3] = cluster.nodes;
   [n1.formats, n2.formats, n3.formats] = [newFormats, newFormats, oldFormats];
@@ -116,7 +115,7 @@ test('a node that lost its disk at level 1 and returns upgraded rejoins, and the
   n3.disk.wipe();
   n3.formats = newFormats;
   await cluster.start(n3);
-  await cluster.runUntil(() => getLevels(cluster).every((level) => level === 2));
+  await cluster.runUntil(() => getLevels(cluster).every((level) => level === 17));
   await cluster.waitUntilCaughtUp();
   expect(await cluster.readSpanNames(n3, 1)).toEqual(['span of 1']);
 });

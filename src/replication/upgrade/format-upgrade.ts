@@ -8,7 +8,7 @@ import { listReplicas } from '../../raft/configuration.ts';
 import { type Configuration, toNodeId, type ReplicaId } from '../../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Hello } from '../transport/transport.ts';
-import type { PeerRegistry } from './peers.ts';
+import type { PeerRegistry } from '../membership/peers.ts';
 
 export type FormatAnnouncement = Pick<Hello, 'replica' | 'version' | 'formats'>;
 
@@ -46,15 +46,14 @@ export function raiseFormatLevel(
 }
 
 /**
- * Adopts the leader's level if this node has caught up but is still at a lower one. Called periodically.
+ * Adopts the highest level that a peer knows to be committed. Called periodically.
  *
- * A node that loses its hard state but keeps its log restarts at the level of its base. It would otherwise stay there:
- * startup reads only the tail of the log, and the leader does not resend the entry that raised the level.
+ * A new member starts at the level of the log's base, and would otherwise wait at the barrier until it has replayed all
+ * older entries. A node that loses its hard state but keeps its log would stay at that level for good: startup reads only
+ * the tail of the log, and the leader does not resend the entry that raised the level.
  */
-export function adoptLeaderFormatLevel(replica: Replica, peers: PeerRegistry): void {
-  const { leader, applied, formatLevel } = replica.status;
-  const peer = leader === null ? undefined : peers.get(toNodeId(leader));
-  if (peer?.hello.replica !== leader || peer.report === null || peer.report.applied > applied) return;
-  const leaderLevel = peer.hello.formatLevel ?? 0;
-  if (leaderLevel > formatLevel) replica.adoptFormatLevel(leaderLevel);
+export function adoptClusterFormatLevel(replica: Replica, peers: PeerRegistry, clusterId: string | null): void {
+  const members = peers.connected.filter((hello) => hello.clusterId === clusterId);
+  const level = Math.max(0, ...members.map(({ formatLevel }) => formatLevel ?? 0));
+  if (level > replica.status.formatLevel) replica.adoptFormatLevel(level);
 }
