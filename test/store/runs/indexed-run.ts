@@ -1,7 +1,7 @@
 /** A run index in memory, beside its packs. */
 import { expect } from 'vitest';
-import { readFieldValues } from '../../../src/otlp/encoded-fields.ts';
-import { kindTag, linksTag, nameTag, statusTag } from '../../../src/otlp/span-fields.ts';
+import { readFields } from '../../../src/otlp/encoded-fields.ts';
+import { kindTag, linksTag, nameTag, SpanFields, statusTag } from '../../../src/otlp/span-fields.ts';
 import { runSync, synchronousExecutor } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { runWaitingJob, type WaitingJob, waitFor } from '../../../src/platform/waiting-job.ts';
@@ -93,6 +93,15 @@ export class IndexedRun {
   }
 }
 
+/** Links come last in a run index. No reader depends on their position among the other owners of attributes. */
+function moveLinksLast(span: Uint8Array): Buffer {
+  const fields = readFields(span).map(({ tag, fieldOffset }, position, all) => ({
+    rank: tag === linksTag ? 1 : 0,
+    bytes: span.subarray(fieldOffset, all[position + 1]?.fieldOffset),
+  }));
+  return Buffer.concat(fields.toSorted((a, b) => a.rank - b.rank).map(({ bytes }) => bytes));
+}
+
 function* describeSlots(part: Part, firstEntry: number, keys: readonly string[]): WaitingJob<[number, string][]> {
   const { kernel, slotCount, scopes } = part;
   const projection = { fieldTags: [nameTag, kindTag, statusTag], attributeKeys: keys, readsRoot: true };
@@ -100,13 +109,11 @@ function* describeSlots(part: Part, firstEntry: number, keys: readonly string[])
   const descriptions: string[] = [];
   const positions = kernel.op.createVector(unresolved, classes.count);
   yield* classes.resolve(positions, (scope, span, fields) => {
+    const orderedSpan = moveLinksLast(span.subarray(fields.start, fields.end));
+    const orderedFields = new SpanFields();
+    orderedFields.read(orderedSpan, 0, orderedSpan.length);
     const values: string[] = [];
-    for (const key of keys) {
-      const keyValues: string[] = [];
-      collectValues(key, keyValues).matchesSpan(span, fields);
-      // Links come last in a run index. No reader depends on their position among the other owners of attributes.
-      values.push(...(readFieldValues(span, linksTag).length > 0 ? keyValues.toSorted() : keyValues));
-    }
+    for (const key of keys) collectValues(key, values).matchesSpan(orderedSpan, orderedFields);
     const name = span.toString('latin1', fields.nameOffset, fields.nameOffset + fields.nameLength);
     const scopeText = Object.values(scope).map((bytes) => Buffer.from(bytes as Uint8Array).toString('base64'));
     return (
