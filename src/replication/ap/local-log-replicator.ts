@@ -203,9 +203,10 @@ export class LocalLogReplicator {
     if (term <= this.#startedTerm) return;
     this.#startedTerm = term;
     const sentTerm = this.#inFlight[0]?.term ?? 0;
-    // A node that is catching up reaches the no-op long after the leader did.
-    const isRecent = index >= this.#options.replica.logProgress.leaderLast;
-    if (sentTerm < term || (sentTerm === term && isRecent)) this.#resend();
+    // The leader has dropped only the blocks that arrived before it applied the no-op. That is unlikely if this node is
+    // catching up, or if the link is so slow that blocks are still in transit. The loss detector then decides.
+    const mayBeDropped = index >= this.#options.replica.logProgress.leaderLast && !this.#hasBlocksInTransit;
+    if (sentTerm < term || (sentTerm === term && mayBeDropped)) this.#resend();
   }
 
   /** Retransmits all unreplicated blocks. */
@@ -232,10 +233,13 @@ export class LocalLogReplicator {
     if (oldest.term !== replica.status.term) return this.#resend();
     this.#lossDetector ??= new LossDetector(oldest.delivery, { clock, getLogProgress: () => replica.logProgress });
     this.#isLossKnown ||= this.#lossDetector.isLost(this.#dropCount);
-    if (!this.#isLossKnown || this.#inFlight.some(({ delivery }) => delivery.state === 'in-transit'))
-      return this.#wake();
+    if (!this.#isLossKnown || this.#hasBlocksInTransit) return this.#wake();
     if (oldest.delivery.state === 'delivered') this.#dropCount += 1;
     this.#resend();
+  }
+
+  get #hasBlocksInTransit(): boolean {
+    return this.#inFlight.some(({ delivery }) => delivery.state === 'in-transit');
   }
 
   get #hasWindowSpace(): boolean {

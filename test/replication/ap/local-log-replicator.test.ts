@@ -1,16 +1,19 @@
 /**
  * In AP mode, a node stores acknowledged blocks in its local log, and replicates them into the Raft log afterward.
- * Tests a block that is unreadable or slow to read, and the reported age of the oldest unreplicated block.
+ * Tests retransmission, a block that is unreadable or slow to read, and the reported age of the oldest unreplicated block.
  */
 import { expect, test, vi } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { Sleeper } from '../../../src/platform/timers.ts';
-import { asIndex, emptyLog, type Entry, type LogIndex } from '../../../src/raft/types.ts';
-import { LocalLogReplicator } from '../../../src/replication/ap/local-log-replicator.ts';
+import { asIndex, asTerm, emptyLog, type Entry, type LogIndex } from '../../../src/raft/types.ts';
+import {
+  LocalLogReplicator,
+  type LocalLogReplicatorOptions,
+} from '../../../src/replication/ap/local-log-replicator.ts';
 import type { LocalLog } from '../../../src/replication/ap/local-log.ts';
-import { completedDelivery } from '../../../src/replication/transport/delivery.ts';
+import { completedDelivery, type Delivery, type DeliveryState } from '../../../src/replication/transport/delivery.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { setLocalBlockId } from '../../../src/store/blocks/block-format.ts';
 import { LogMetadataTracker } from '../../../src/store/log/log-metadata.ts';
@@ -24,6 +27,7 @@ const createReplicator = (
   machine: SimulatedMachine,
   localLog: FakeLocalLog,
   metadata = new LogMetadataTracker(),
+  replica: Partial<LocalLogReplicatorOptions['replica']> = {},
 ): LocalLogReplicator =>
   new LocalLogReplicator({
     ...machine.platform,
@@ -32,6 +36,7 @@ const createReplicator = (
       sendLocalBlock: () => completedDelivery,
       status: { term: emptyLog.term },
       logProgress: { applied: emptyLog.index, leaderLast: emptyLog.index },
+      ...replica,
     },
     metadata,
     logger: silentLogger,
@@ -48,6 +53,29 @@ function makeLocalEntry(number: number, timeMs: number): Entry {
   setLocalBlockId(payload, { origin: 'ab'.repeat(8), start: 1, number });
   return { ...makeEntryAfter({ ...emptyLog, index: asIndex(number - 1) }, { payload }), timeMs };
 }
+
+test.each<{ scenario: string; states: DeliveryState[]; noopTerm: number; sends: number }>([
+  { scenario: 'keeps blocks that are in transit', states: ['in-transit', 'in-transit'], noopTerm: 2, sends: 2 },
+  { scenario: 'keeps a window that is partly delivered', states: ['delivered', 'in-transit'], noopTerm: 2, sends: 2 },
+  { scenario: 'resends blocks that arrived before it', states: ['delivered', 'delivered'], noopTerm: 2, sends: 4 },
+  { scenario: 'resends blocks of an earlier term', states: ['in-transit', 'in-transit'], noopTerm: 3, sends: 4 },
+])('applying the first entry of a term $scenario', async ({ states, noopTerm, sends }) => {
+  const machine = new SimulatedMachine(1);
+  const advanceClock = () => machine.wait(new Sleeper(machine.platform.clock).sleep(10));
+  const localLog: FakeLocalLog = {
+    base: emptyLog.index,
+    end: { ...emptyLog, index: asIndex(states.length) },
+    tryRead: async (index) => makeLocalEntry(index, 0),
+  };
+  let sendCount = 0;
+  const sendLocalBlock = (): Delivery => ({ state: states[sendCount++] ?? 'in-transit', unconfirmedBytes: 0 });
+  const replicator = createReplicator(machine, localLog, undefined, { sendLocalBlock, status: { term: asTerm(2) } });
+  replicator.poll();
+  await advanceClock();
+  replicator.onNoopApplied({ term: asTerm(noopTerm), index: asIndex(5) });
+  await advanceClock();
+  expect(sendCount).toBe(sends);
+});
 
 test('reports a corrupt block to its waiter as lost, never as replicated', async () => {
   const machine = new SimulatedMachine(1);
