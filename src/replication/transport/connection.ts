@@ -48,7 +48,7 @@ export class Connection implements OutgoingStream {
   #lastCheckMs: number;
   #lastQueuedBytes = 0;
   #sentBytes = 0;
-  #confirmedBytes: number | null = null;
+  #confirmedBytes = 0;
   #receivedBytes = 0;
   /** Null unless this is an admitted listener. */
   #receiptDelayMs: number | null = null;
@@ -79,7 +79,7 @@ export class Connection implements OutgoingStream {
     return this.#sentBytes;
   }
 
-  get confirmedBytes(): number | null {
+  get confirmedBytes(): number {
     return this.#confirmedBytes;
   }
 
@@ -97,7 +97,7 @@ export class Connection implements OutgoingStream {
     this.#scheduleIdleCheck(idleTimeoutsMs[channel], role === 'dialer');
     if (role === 'dialer') return;
     this.#receiptDelayMs = receiptDelaysMs[channel];
-    // The first receipt shows the dialer that it can rely on receipts.
+    // The previous release relies on receipts only once it has seen one.
     if (channel === 'bulk') this.#sendPong();
   }
 
@@ -165,10 +165,10 @@ export class Connection implements OutgoingStream {
     else this.#handlePong(signal.received);
   }
 
-  #handlePong(receivedBytes: number | undefined): void {
-    if (receivedBytes !== undefined) this.#confirmedBytes = Math.min(receivedBytes, this.#sentBytes);
+  #handlePong(receivedBytes: number): void {
+    this.#confirmedBytes = Math.min(receivedBytes, this.#sentBytes);
     const ping = this.#largePing;
-    if (ping === null || (receivedBytes ?? Infinity) < ping.endOffset) return;
+    if (ping === null || receivedBytes < ping.endOffset) return;
     this.#largePing = null;
     ping.onDelivered();
   }

@@ -13,7 +13,7 @@ export type DeliveryState = 'in-transit' | 'delivered' | 'lost';
 /** A live view of the bytes that were sent on a connection up to some moment. */
 export interface Delivery {
   readonly state: DeliveryState;
-  /** The bytes that the peer has yet to confirm. Never decreases for a peer that sends no receipts. */
+  /** The bytes that the peer has yet to confirm. */
   readonly unconfirmedBytes: number;
 }
 
@@ -24,10 +24,8 @@ export const failedDelivery: Delivery = { state: 'lost', unconfirmedBytes: Infin
 export interface OutgoingStream {
   readonly isOpen: boolean;
   readonly sentBytes: number;
-  /** The sent bytes that have not been passed to the operating system yet. */
-  readonly queuedBytes: number;
-  /** The bytes that the peer has read. Null if it sends no receipts, like releases up to 1.1. */
-  readonly confirmedBytes: number | null;
+  /** The bytes that the peer has read. */
+  readonly confirmedBytes: number;
 }
 
 export class StreamDelivery implements Delivery {
@@ -40,14 +38,11 @@ export class StreamDelivery implements Delivery {
   }
 
   get state(): DeliveryState {
-    const { isOpen, sentBytes, queuedBytes, confirmedBytes } = this.#stream;
     if (this.unconfirmedBytes === 0) return 'delivered';
-    if (!isOpen) return 'lost';
-    // Without receipts, a drained queue is the only sign of delivery.
-    return confirmedBytes === null && sentBytes - queuedBytes >= this.#endOffset ? 'delivered' : 'in-transit';
+    return this.#stream.isOpen ? 'in-transit' : 'lost';
   }
 
   get unconfirmedBytes(): number {
-    return Math.max(0, this.#endOffset - (this.#stream.confirmedBytes ?? 0));
+    return Math.max(0, this.#endOffset - this.#stream.confirmedBytes);
   }
 }

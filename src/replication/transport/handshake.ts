@@ -8,7 +8,7 @@ import { formatCertificateNames } from '../../platform/certificates.ts';
 import type { TlsIdentity } from '../../platform/pipe.ts';
 import { findClusterMismatch } from '../../raft/cluster-id.ts';
 import { isNodeId, type NodeId, toNodeId } from '../../raft/types.ts';
-import { nodeId, nullable, oneOf, optional, type Read, shortString, variants, wholeNumber } from '../../store/shape.ts';
+import { nodeId, nullable, oneOf, type Read, shortString, variants, wholeNumber } from '../../store/shape.ts';
 import { packFields, FrameError, readHeader } from './frame-header.ts';
 import { encodeFrame, type Frame, getHeaderFields } from './frame.ts';
 import { hello, type Hello, type PeerRejection, rejectionCodes, longString } from './transport.ts';
@@ -22,7 +22,7 @@ const signalSchema = variants('signal', {
   /** May have a `padding` field, which every release ignores. */
   ping: {},
   /** `received` counts all bytes that the sender has read on this connection. Releases up to 1.1 omit it. */
-  pong: { received: optional(wholeNumber) },
+  pong: { received: wholeNumber },
 });
 
 function readValidHello(value: unknown): Hello {

@@ -353,7 +353,6 @@ describe('signals', () => {
       sentence: 'x'.repeat(length),
     })),
     { signal: 'ping' },
-    { signal: 'pong' },
   ])('round-trips $signal', (signal) => {
     expect(readFrames(concat(encodeSignal(signal))).map((frame) => decodeSignal(frame))).toEqual([signal]);
   });

@@ -60,15 +60,6 @@ describe('the delivery of a message', () => {
     expect(delivery).toMatchObject({ state: 'delivered', unconfirmedBytes: 0 });
   });
 
-  test('follows the send queue if the peer sends no receipts, but is never confirmed', () => {
-    const { pipe, bytes, delivery } = dial();
-    pipe.queuedBytes = 1;
-    pipe.onData(Buffer.concat(encodeSignal({ signal: 'pong' })));
-    expect(delivery.state).toBe('in-transit');
-    pipe.queuedBytes = 0;
-    expect(delivery).toMatchObject({ state: 'delivered', unconfirmedBytes: bytes.length });
-  });
-
   test('is lost if the connection closes first', () => {
     const { connection, delivery } = dial();
     connection.close('test');
