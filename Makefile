@@ -76,10 +76,10 @@ dev: install ## run three local nodes with sample traces and the web UI, until C
 
 # Passes a variable to a program as a flag, if it is set: $(call flag,SEED,--seed).
 flag = $(if $($1),$2 $($1))
-run-tests = node test/tooling/run-tests.ts $(call flag,SLOWEST,--slowest) $(if $(DURATIONS),--durations)
+run-tests = node test/tooling/run-tests.ts $(call flag,SLOWEST,--slowest)
 
-test: check ## run the checks and the cheaper unit, simulator and end-to-end tests; FULL=1 runs all of them, as in CI; SEED=n sets the seed; SLOWEST=n lists the n slowest files; DURATIONS=1 runs all and records their CPU time
-	@$(run-tests) unit sim stories $(if $(FULL)$(DURATIONS),,--quick)
+test: check ## run the checks and the quick tests; FULL=1 runs all unit, simulator and end-to-end tests, as in CI; SEED=n sets the seed; SLOWEST=n lists the n slowest files
+	@$(run-tests) unit sim stories $(if $(FULL),,--quick)
 
 test-changed: install ## run the checks and the tests closest to the uncommitted changes; BASE=commit adds the commits since then; FULL=1 runs every affected test
 	@node test/tooling/run-changed.ts $(call flag,BASE,--base) $(if $(FULL),--full)
@@ -87,7 +87,7 @@ test-changed: install ## run the checks and the tests closest to the uncommitted
 test-all: tools install ## run every suite, as required before a release, resuming an interrupted run; JOBS=n runs n jobs at once, FRESH=1 starts over, SEED=n, ONLY=part of a job name
 	@node test/tooling/pipeline/run-all.ts $(if $(FRESH),--fresh) $(call flag,JOBS,--jobs) $(call flag,ONLY,--only)
 
-unit: install ## run only the unit tests; ONLY=part of a path, DURATIONS=1 records their CPU time
+unit: install ## run only the unit tests; ONLY=part of a path
 	@$(run-tests) unit $(call flag,ONLY,--only)
 
 test-deep: tools install ## run the slow tests: system tests, planted bugs, and property tests with more inputs; ONLY=part of a path, SEED=n

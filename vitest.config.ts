@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { hangTimeoutMs } from './test/support/timeouts.ts';
 import { listDeepFiles, deepOnlyFiles } from './test/tooling/deep-files.ts';
-import { separateSuites } from './test/tooling/file-costs.ts';
+import { separateSuites } from './test/tooling/test-files.ts';
 
 /** These only detect hangs. No test may come close to them, even on a slow, busy machine. */
 const timeouts = { testTimeout: 600_000, hookTimeout: 600_000, expect: { poll: { timeout: hangTimeoutMs } } };
@@ -25,9 +25,6 @@ const compileCache = { NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modul
 
 /** A busy machine can miss the request deadlines of production (see test/support/time-limits.ts). */
 const extendedDeadlines = { EXTEND_DEADLINES: '1' };
-
-/** Must be the first setup file, so that it includes the cost of the others. */
-const cpuRecorder = 'test/support/record-cpu-time.ts';
 
 // Without this, a bucket that has no credentials would query the cloud's metadata address. Workers and child processes
 // inherit it.
@@ -54,7 +51,6 @@ export default defineConfig({
           env: { ...compileCache, ...extendedDeadlines },
           globalSetup: ['test/support/bundle-cli.ts'],
           setupFiles: [
-            cpuRecorder,
             'test/support/unit-setup.ts',
             'test/support/seed-fast-check.ts',
             'test/support/extended-search-budgets.ts',
@@ -71,7 +67,7 @@ export default defineConfig({
           isolate: false,
           experimental: nativeImports,
           env: compileCache,
-          setupFiles: [cpuRecorder, 'test/support/seed-fast-check.ts'],
+          setupFiles: ['test/support/seed-fast-check.ts'],
           ...timeouts,
         },
       },
@@ -84,7 +80,6 @@ export default defineConfig({
           isolate: false,
           experimental: nativeImports,
           env: { ...compileCache, ...extendedDeadlines },
-          setupFiles: [cpuRecorder],
           ...timeouts,
           // Each story runs several processes, so this does not grow with the number of cores.
           maxWorkers: 3,

@@ -13,7 +13,7 @@ const globalInputs = [
   /^(package(-lock)?\.json|vitest\.config\.ts)$/,
   /^src\/\w+\/\w+\/wasm\//,
   /^test\/support\/(unit-setup|bundle-cli|seed-fast-check|extended-search-budgets)\.ts$/,
-  /^test\/support\/(ui-loader|compare-bytes|record-cpu-time|response-validation)\.ts$/,
+  /^test\/support\/(ui-loader|compare-bytes|response-validation)\.ts$/,
 ];
 
 /** The files that refer to each file. */

@@ -35,9 +35,11 @@ export function listDeepFiles(): readonly string[] {
     .toSorted();
 }
 
-/** Returns the project files that `file` imports directly. All paths are relative to the repository root. */
+/** Returns the modules that `file` imports directly, apart from types. Paths are relative to the repository root. */
 export function listImports(file: string): readonly string[] {
   const path = join(root, file);
   const text = existsSync(path) ? readFileSync(path, 'utf8') : '';
-  return Array.from(text.matchAll(/ from '(\.[^']+)'/g), ([, imported = '']) => join(dirname(file), imported));
+  return Array.from(text.matchAll(/^(?:import|export) (?!type )[^;']* from '([^']+)'/gm), ([, imported = '']) =>
+    imported.startsWith('.') ? join(dirname(file), imported) : imported,
+  );
 }

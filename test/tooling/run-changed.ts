@@ -8,10 +8,10 @@ import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { findDependents, selectAffectedFiles } from './affected-files.ts';
-import { listTestFiles, readFileCosts, sumCosts } from './file-costs.ts';
 import { listWorkTreeChanges, listWorkTreeFiles } from './pipeline/git-tree.ts';
 import { listJobs } from './pipeline/jobs.ts';
 import { hasChangedInput } from './pipeline/relevance.ts';
+import { listTestFiles } from './test-files.ts';
 
 /** A change to one of these can alter the lint or format result of any file. */
 const checkInputs =
@@ -38,8 +38,7 @@ console.log(`changed files: ${changedFiles.length}, affected test files: ${selec
 if (values.full !== true && omitted.length > 0) {
   const groups = Map.groupBy(omitted, (file) => file.split('/')[1]);
   console.log(
-    `omitting ${omitted.length} files that may depend on the changes indirectly ` +
-      `(${Math.round(sumCosts(omitted, readFileCosts()))} s of CPU time); FULL=1 includes them: ` +
+    `omitting ${omitted.length} files that may depend on the changes indirectly; FULL=1 includes them: ` +
       Array.from(groups, ([directory, group]) => `${directory} ${group.length}`).join(', '),
   );
 }

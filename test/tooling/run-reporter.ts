@@ -1,21 +1,13 @@
 /**
  * A vitest reporter that prints progress, and records what the JSON report omits: errors outside of tests, the reasons
- * for skipped tests, worker processes that exited unexpectedly, and the CPU time of each file.
+ * for skipped tests, and worker processes that exited unexpectedly.
  */
 import type { ChildProcess } from 'node:child_process';
 import { subscribe } from 'node:diagnostics_channel';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { relative } from 'node:path';
 import type { Reporter, SerializedError, TestModule } from 'vitest/node';
-import type { FileCosts } from './file-costs.ts';
 import { formatSeconds, type SkippedTest } from './test-report.ts';
-
-declare module 'vitest' {
-  interface TaskMeta {
-    /** Set on each file by test/support/record-cpu-time.ts. */
-    cpuSeconds?: number;
-  }
-}
 
 export interface RunDetails {
   readonly errors: readonly string[];
@@ -24,8 +16,6 @@ export interface RunDetails {
   readonly skipped: readonly SkippedTest[];
   /** For each failed file, the command that runs it again. */
   readonly rerunCommands: readonly string[];
-  /** The CPU time of each file that passed. */
-  readonly costs: FileCosts;
 }
 
 /**
@@ -79,12 +69,6 @@ export default class RunReporter implements Reporter {
       rerunCommands: modules
         .filter((module) => module.state() === 'failed')
         .map(({ project, moduleId }) => `npx vitest run --project ${project.name} ${relative('.', moduleId)}`),
-      costs: Object.fromEntries(
-        modules.flatMap((module) => {
-          const { cpuSeconds } = module.meta();
-          return module.ok() && cpuSeconds !== undefined ? [[relative('.', module.moduleId), cpuSeconds]] : [];
-        }),
-      ),
     };
     writeFileSync(file, JSON.stringify(details));
   }

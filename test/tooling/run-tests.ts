@@ -2,15 +2,14 @@
  * Runs the vitest projects named on the command line, and ends with `N passed, N failed`.
  *
  * --only TEXT   runs only the files whose path contains TEXT
- * --quick       runs only the files that file-costs.ts selects
- * --durations   records the CPU time of each file that passes in file-costs.json
+ * --quick       runs only the files that test-files.ts selects, and one simulator seed
  * --slowest N   lists the N slowest files
  */
 import { appendFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { testSeed } from '../support/seeded-random.ts';
-import { listTestFiles, readFileCosts, recordFileCosts, selectQuickFiles } from './file-costs.ts';
 import { countsFileVariable } from './pipeline/job-runner.ts';
+import { listTestFiles, selectQuickFiles } from './test-files.ts';
 import { printSummary, type SkippedTest, type TestCounts } from './test-report.ts';
 import { runVitest } from './vitest-run.ts';
 
@@ -19,7 +18,6 @@ const { values, positionals: projects } = parseArgs({
   options: {
     only: { type: 'string', multiple: true, default: [] },
     quick: { type: 'boolean', default: false },
-    durations: { type: 'boolean', default: false },
     slowest: { type: 'string', default: '0' },
   },
 });
@@ -28,14 +26,13 @@ const countsFile = process.env[countsFileVariable];
 delete process.env[countsFileVariable];
 process.env['SEED'] = String(testSeed);
 
-const filters = values.quick ? selectQuickFiles(listTestFiles(), readFileCosts()) : values.only;
-if (values.quick)
-  console.log(
-    `omitting the ${listTestFiles().length - filters.length} most expensive test files; FULL=1 includes them`,
-  );
+const filters = values.quick ? selectQuickFiles(listTestFiles()) : values.only;
+if (values.quick) {
+  process.env['SIM_SEEDS'] ??= '1';
+  console.log(`omitting ${listTestFiles().length - filters.length} slow test files; FULL=1 includes them`);
+}
 
-const { passed, failures, skipped, durations, costs, rerunCommands } = runVitest(projects, filters);
-if (values.durations) recordFileCosts(costs);
+const { passed, failures, skipped, durations, rerunCommands } = runVitest(projects, filters);
 
 // A quick tier may leave a test to the deep tier with `runIf(isDeep)`. Every other skip is reported.
 const isQuickTier = projects.every((name) => ['unit', 'sim', 'stories'].includes(name));

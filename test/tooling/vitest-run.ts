@@ -3,7 +3,6 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { FileCosts } from './file-costs.ts';
 import { detailsFileVariable, type RunDetails } from './run-reporter.ts';
 import { toFailureCounts, parseReport, sumCounts, type FileDuration, type TestCounts } from './test-report.ts';
 
@@ -12,7 +11,6 @@ const hangTimeoutMs = 12 * 3_600_000;
 
 export interface VitestResult extends TestCounts {
   readonly durations: readonly FileDuration[];
-  readonly costs: FileCosts;
   readonly rerunCommands: readonly string[];
 }
 
@@ -33,7 +31,6 @@ export function runVitest(projects: readonly string[], filters: readonly string[
   return {
     ...sumCounts([firstAttempt, secondAttempt, ...crashes]),
     durations: [...firstAttempt.durations, ...secondAttempt.durations],
-    costs: { ...firstAttempt.costs, ...secondAttempt.costs },
     rerunCommands: [...firstAttempt.rerunCommands, ...secondAttempt.rerunCommands],
   };
 }
@@ -65,7 +62,7 @@ function runOnce(projects: readonly string[], filters: readonly string[]): Attem
     const report = parseReport(existsSync(reportFile) ? readFileSync(reportFile, 'utf8') : '{"testResults":[]}');
     const details: RunDetails = existsSync(detailsFile)
       ? (JSON.parse(readFileSync(detailsFile, 'utf8')) as RunDetails)
-      : { errors: [], deaths: [], skipped: [], rerunCommands: [], costs: {} };
+      : { errors: [], deaths: [], skipped: [], rerunCommands: [] };
     const skipped = details.skipped.filter(({ file }) => !report.lost.includes(file));
     const errors = [...details.errors];
     if (errors.length + report.failures.length + report.lost.length === 0) {

@@ -48,24 +48,24 @@ it('orders the optional jobs by the seed', () => {
 
 it.each([
   {
-    scenario: 'starts optional jobs until minute 50',
-    jobs: [required('a', 40), optional('b', 9), optional('c', 1), optional('d', 1)],
-    expected: { started: ['a', 'b', 'c'], failed: [], minutes: 50 },
+    scenario: 'runs optional jobs for ten minutes after the required ones',
+    jobs: [required('a', 20), optional('b', 9), optional('c', 1), optional('d', 1)],
+    expected: { started: ['a', 'b', 'c'], failed: [], minutes: 30 },
   },
   {
-    scenario: 'starts one optional job after slow required jobs',
-    jobs: [required('a', 60), required('b', 10), optional('c', 1), optional('d', 1)],
-    expected: { started: ['a', 'b', 'c'], failed: [], minutes: 71 },
-  },
-  {
-    scenario: 'stops an optional job at minute 80 without failing',
+    scenario: 'stops an optional job after those ten minutes without failing',
     jobs: [required('a', 40), optional('b', 100), optional('c', 1)],
-    expected: { started: ['a', 'b'], failed: [], minutes: 80 },
+    expected: { started: ['a', 'b'], failed: [], minutes: 50 },
   },
   {
-    scenario: 'fails a required job at minute 80',
-    jobs: [required('a', 100)],
-    expected: { started: ['a'], failed: ['a'], minutes: 80 },
+    scenario: 'stops an optional job at minute 87 without failing',
+    jobs: [required('a', 60), required('b', 22), optional('c', 9), optional('d', 1)],
+    expected: { started: ['a', 'b', 'c'], failed: [], minutes: 87 },
+  },
+  {
+    scenario: 'fails a required job at minute 87',
+    jobs: [required('a', 100), optional('b', 1)],
+    expected: { started: ['a'], failed: ['a'], minutes: 87 },
   },
 ])('$scenario', async ({ jobs, expected }) => {
   expect(await simulateRun(jobs)).toEqual(expected);

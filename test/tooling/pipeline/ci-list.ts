@@ -1,4 +1,4 @@
-/** The list of a CI run: the required jobs, and then the others in seeded order until the deadline. */
+/** The list of a CI run: the required jobs, and then the others in seeded order for ten minutes. */
 import { createHash } from 'node:crypto';
 import { failSkippedTests, formatSeconds } from '../test-report.ts';
 import type { JobResult } from './job-runner.ts';
@@ -16,10 +16,10 @@ export interface CiRunner {
   log(line: string): void;
 }
 
-/** Only the first optional job starts after this time. */
-const lastStartSeconds = 50 * 60;
+/** The time for all optional jobs together. */
+const optionalSeconds = 10 * 60;
 /** Every job has ended by this time, so that the summary appears before CI's 90-minute limit. */
-const deadlineSeconds = 80 * 60;
+const deadlineSeconds = 87 * 60;
 /** Its searches for new seeds can take hours. CI runs plant-rotation.test.ts instead. */
 const allPlantsFile = 'test/sim/plants.test.ts';
 
@@ -42,14 +42,17 @@ export const matchesJob = (job: CiJob, pattern: string): boolean =>
 
 /** Runs the jobs in order, and returns their results. An optional job that is stopped at the deadline has none. */
 export async function runCiJobs(jobs: readonly CiJob[], runner: CiRunner): Promise<JobResult[]> {
-  const firstOptional = jobs.find(({ priority }) => priority === 'optional');
+  let optionalDeadlineSeconds: number | null = null;
   const results: JobResult[] = [];
   for (const job of jobs) {
     const isOptional = job.priority === 'optional';
-    if (isOptional && job !== firstOptional && runner.getElapsedSeconds() >= lastStartSeconds) break;
+    const elapsedSeconds = runner.getElapsedSeconds();
+    if (isOptional) optionalDeadlineSeconds ??= Math.min(elapsedSeconds + optionalSeconds, deadlineSeconds);
+    const remainingSeconds = (optionalDeadlineSeconds ?? deadlineSeconds) - elapsedSeconds;
+    if (isOptional && remainingSeconds <= 0) break;
     const name = getJobName(job);
     runner.log(`\n== ${name}`);
-    const outcome = await runner.runJob(job, Math.max(1, deadlineSeconds - runner.getElapsedSeconds()));
+    const outcome = await runner.runJob(job, Math.max(1, remainingSeconds));
     if (isOptional && outcome.isTimedOut === true) {
       runner.log(`== ${name}: stopped at the deadline, without a result`);
       continue;

@@ -20,7 +20,6 @@ const clearedVariables = [
   'MAKEFLAGS',
   'ONLY',
   'JOBS',
-  'DURATIONS',
   'DEEP',
   'SIM_SEEDS',
   'ENGINE_SEEDS',

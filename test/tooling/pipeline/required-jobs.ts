@@ -1,7 +1,7 @@
 /** The jobs that every CI run includes. The table in docs/guarantees.md determines most of them. */
 import { readFileSync } from 'node:fs';
 import { listImports } from '../deep-files.ts';
-import { listTestFiles } from '../file-costs.ts';
+import { listTestFiles } from '../test-files.ts';
 import { listJobs, type Job } from './jobs.ts';
 
 const otherRequiredFiles = [
