@@ -5,7 +5,6 @@
 import { QuorateError, toError } from '../common/errors.ts';
 import { hourMs } from '../common/units.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
-import { minFormatLevelForTakeOver } from '../raft/format-level.ts';
 import type { LogIndex } from '../raft/types.ts';
 import type { ArchiveJournal } from '../store/log/archive-journal.ts';
 import { selectTraceHolds } from '../store/log/hold-list.ts';
@@ -57,11 +56,6 @@ export async function proposeArchiveChange(
     return createRejection(
       'conflict',
       'the leader is running without --archive: start all nodes with the same --archive',
-    );
-  if (isTakeOver && group.replica.status.formatLevel < minFormatLevelForTakeOver)
-    return createRejection(
-      'conflict',
-      'some members run an older version that does not support archive take-over: upgrade them first',
     );
   // Archiving is not active yet (`holdsBack` is not set), but the leader is about to append its `begin` entry.
   if ((isTakeOver || change.what === 'hold') && archiver !== null && archive?.holdsBack !== true) return busyResult;

@@ -13,7 +13,6 @@
 import { toError } from '../common/errors.ts';
 import { traceIdBytes } from '../otlp/constants.ts';
 import { Backoff } from '../platform/backoff.ts';
-import { minFormatLevelForFaultRecords, minFormatLevelForLeanArchiveFiles } from '../raft/format-level.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
@@ -144,10 +143,7 @@ export class ArchivePurger {
       const files = await worker.purge({ file, deletedTraces, cleanTo: purgedThrough, accepted });
       this.#retryAtMs = 0;
       const atMs = node.context.platform.clock.nowMs();
-      const isLoss =
-        sha256 !== file.sha256 &&
-        (files[0]?.spans ?? 0) < file.spans &&
-        group.replica.status.formatLevel >= minFormatLevelForFaultRecords;
+      const isLoss = sha256 !== file.sha256 && (files[0]?.spans ?? 0) < file.spans;
       return {
         what: 'clean',
         to: archive.to,
@@ -234,9 +230,8 @@ export class ArchivePurger {
   ): Promise<Pick<PurgeStep, 'names' | 'files'>> {
     // The applied index is at or after the latest `archive` entry, as sweep.ts requires. It is read before the
     // deletions are loaded, so that the loaded list includes every deletion up to that index.
-    const { applied: purgedThrough, formatLevel } = group.replica.status;
+    const { applied: purgedThrough } = group.replica.status;
     const deletions = await this.#loadDeletions(group);
-    const copiesRowGroups = formatLevel >= minFormatLevelForLeanArchiveFiles;
     const names: string[] = [];
     const files: ArchivedFile[] = [];
     let failure: Error | null = null;
@@ -245,12 +240,7 @@ export class ArchivePurger {
       this.#faultyFiles.delete(file.name);
       const deletedTraces = collectDeletedIds(deletions, { afterIndex: previousWatermark, lastIndex: purgedThrough });
       try {
-        const rewrittenFiles = await this.#options.worker.purge({
-          file,
-          deletedTraces,
-          cleanTo: purgedThrough,
-          copiesRowGroups,
-        });
+        const rewrittenFiles = await this.#options.worker.purge({ file, deletedTraces, cleanTo: purgedThrough });
         if (rewrittenFiles[0]?.name === file.name) {
           this.#mayHaveDeletedTraces.set(file.name, false);
           continue;

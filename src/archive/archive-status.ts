@@ -21,7 +21,7 @@ export interface ArchiverProgress {
   readonly spansPerHour: number | null;
 }
 
-/** The faults that this node has found since it started. Nodes before version 0.7.0 omit these fields. */
+/** The faults that this node has found since it started. */
 export interface IntegrityStatus {
   /** Number of Parquet files and filters that failed verification. */
   readonly faultyFiles: number;
@@ -31,7 +31,7 @@ export interface IntegrityStatus {
   readonly versionsWarning: string | null;
 }
 
-export interface ArchiveStatus extends ArchiverProgress, Partial<IntegrityStatus> {
+export interface ArchiveStatus extends ArchiverProgress, IntegrityStatus {
   /** This node's --archive location, or null if the flag is not set. */
   readonly place: string | null;
   /** This node's --archive-every and --archive-keep, or null without --archive. */
@@ -45,8 +45,7 @@ export interface ArchiveStatus extends ArchiverProgress, Partial<IntegrityStatus
   readonly files: number;
   readonly bytes: number;
   readonly spans: number;
-  /** Absent if the node runs an earlier release. */
-  readonly logRecords?: number;
+  readonly logRecords: number;
   /** When the first archived span was stored, or null if the archive is empty. */
   readonly sinceMs: number | null;
   /** The log is archived up to this entry. */

@@ -58,8 +58,6 @@ export interface PurgeTask {
   readonly retainedTraces?: readonly HeldTrace[];
   /** Present if an operator accepts contents that differ from the record in the log. */
   readonly accepted?: AcceptedContents;
-  /** Copies the row groups that have no deleted trace, which produces other bytes. Requires format level 15. */
-  readonly copiesRowGroups?: boolean;
 }
 
 export interface AcceptedContents {
@@ -67,12 +65,6 @@ export interface AcceptedContents {
   readonly sha256: string | null;
   /** The task fails if the file may have lost a part of these traces. */
   readonly heldTraces: readonly HeldTrace[];
-}
-
-/** A file from which held traces are copied. */
-export interface CopySource extends ArchivedFile {
-  /** Omits the link to this file's Merkle tree (proofs/leaf-origin.ts), as nodes below format level 11 do. */
-  readonly omitsOrigin?: boolean;
 }
 
 export interface ArchiveWorker {
@@ -97,7 +89,7 @@ export interface ArchiveWorker {
   /**
    * Copies each of these traces from `file` into a separate file, skipping traces that it does not contain. Idempotent.
    */
-  copyTraces(file: CopySource, traces: readonly HeldTrace[]): Promise<readonly ArchivedFile[]>;
+  copyTraces(file: ArchivedFile, traces: readonly HeldTrace[]): Promise<readonly ArchivedFile[]>;
   /** Returns, for each of `otherFiles`, the traces that it has in common with `file`. Changes nothing. */
   findSharedTraces(file: ArchivedFile, otherFiles: readonly ArchivedFile[]): Promise<readonly (readonly HeldTrace[])[]>;
   /**

@@ -9,11 +9,6 @@ import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
 import { defaultTenant } from '../common/tenants.ts';
 import { Sleeper, withTimeout } from '../platform/timers.ts';
-import {
-  minFormatLevelForRetentionPolicy,
-  minFormatLevelForTenants,
-  minFormatLevelForTraceRetention,
-} from '../raft/format-level.ts';
 import { type ArchiveState, emptyLog, type LogIndex } from '../raft/types.ts';
 import type { ArchivedFile, ArchiveSettings, Hold } from '../store/log/archive-record.ts';
 import { toHeldTrace } from '../store/log/hold-list.ts';
@@ -182,15 +177,9 @@ export class Archive {
 
   /** Whether the trace has spans or log records that are due to expire from the log without being archived. */
   async hasUnprotectedSpans(traceId: Uint8Array, tenant = defaultTenant): Promise<boolean> {
-    const { expiry, replica } = this.#node.requireGroup();
-    const { base, status } = replica;
-    const retention = expiry.expectedLimits;
-    // An older leader applies its own limits. A follower does not know them, but an earlier trim shows that they exist.
-    const mayHaveOlderLeader = status.role !== 'leader' && status.formatLevel < minFormatLevelForRetentionPolicy;
-    const mayLeaderTrim = mayHaveOlderLeader && base.position.index > emptyLog.index;
-    const hasRetention = retention.ageMs !== null || retention.bytes !== null || mayLeaderTrim;
-    // If a limit is set later, the hold guard keeps the spans, provided that every possible leader has one.
-    if (!hasRetention && status.formatLevel >= minFormatLevelForTraceRetention) return false;
+    const { ageMs, bytes } = this.#node.requireGroup().expiry.expectedLimits;
+    // If a limit is set later, the hold guard keeps the spans.
+    if (ageMs === null && bytes === null) return false;
     return this.#holdGuard.hasUnarchivedSpans(toHeldTrace(toHex(traceId), tenant));
   }
 
@@ -309,13 +298,6 @@ export class Archive {
 
   async #submitChange(change: ArchiveChange): Promise<void> {
     const group = this.#node.requireGroup();
-    const { formatLevel } = group.replica.status;
-    // Check before forwarding, because an older leader would ignore the tenant and change the default tenant's holds.
-    if ('tenant' in change && formatLevel < minFormatLevelForTenants)
-      throw new QuorateError(
-        'unavailable',
-        `tenants require format level ${minFormatLevelForTenants}, but the cluster is at level ${formatLevel}: retry after all nodes have been upgraded`,
-      );
     const proposal = await group.requestRouter.requestChange<ArchiveChangeResult>(
       {
         executeLocally: () => proposeArchiveChange(this.#node, this.#archiver, change),

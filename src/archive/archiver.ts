@@ -33,14 +33,6 @@ import {
   toNodeId,
 } from '../raft/types.ts';
 import { isRecovered, isSameLineage } from '../raft/cluster-id.ts';
-import {
-  minFormatLevelForLeanArchiveFiles,
-  minFormatLevelForProofs,
-  minFormatLevelForQueryRules,
-  minFormatLevelForTakeOver,
-  minFormatLevelForTenants,
-  minFormatLevelForTraceRetention,
-} from '../raft/format-level.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
 import { getClusterEpoch } from '../store/epoch.ts';
 import { type ArchivedFile, type ArchiveSettings, hasTenantRules } from '../store/log/archive-record.ts';
@@ -54,7 +46,7 @@ import type { ArchiveReader } from './archive-reader.ts';
 import type { ArchiveWorker } from './archive-worker.ts';
 import { ArchivePurger, type PurgerOptions } from './archive-purger.ts';
 import { type ArchiveStep, getAppliedArchiveState } from './archive-state.ts';
-import { divergedMessage, DivergenceGuard } from './divergence-guard.ts';
+import { DivergenceGuard } from './divergence-guard.ts';
 import { FileExpirer } from './file-expirer.ts';
 import { countRows } from './file-name.ts';
 import { JournalCompactor } from './journal-compactor.ts';
@@ -260,16 +252,6 @@ export class Archiver {
       this.#publisher = null;
       return;
     }
-    // Older nodes would apply these rules to all tenants. Omitting them is unsafe too: recorded settings also apply
-    // to later ranges, which can contain the spans of tenants.
-    if (hasTenantRules(this.#settings) && group.replica.status.formatLevel < minFormatLevelForTenants)
-      throw new Error(
-        `--archive-keep rules for a tenant require format level ${minFormatLevelForTenants}: upgrade all members, or remove these rules`,
-      );
-    if (group.settings.queryRules.length > 0 && group.replica.status.formatLevel < minFormatLevelForQueryRules)
-      throw new Error(
-        `--archive-rules requires format level ${minFormatLevelForQueryRules}: upgrade all members, or remove the flag`,
-      );
     const archive = getArchiveState(group.metadata.current, this.#node.context.log.clusterId);
     // Archiving has not begun yet, or an operator has stopped it.
     if (archive?.holdsBack !== true) {
@@ -341,14 +323,13 @@ export class Archiver {
 
   /**
    * Proposes an `inherit` entry, and returns true, if the location belongs to this cluster's predecessor. All nodes
-   * then report that the archive awaits a take-over. A recovery normally appends that entry itself, except with
-   * Quorate 0.6.0 or older, or if the recovered log ends before the archive began.
+   * then report that the archive awaits a take-over. A recovery normally appends that entry itself, unless
+   * Quorate 0.6.0 or older performed it, or the recovered log ends before the archive began.
    */
   async #inheritFromPredecessor(group: LogGroup, archive: ArchiveState): Promise<boolean> {
     const { control } = this.#options.worker;
     const clusterId = this.#node.context.log.clusterId ?? '';
-    const mayNeedInherit = isRecovered(clusterId) && group.replica.status.formatLevel >= minFormatLevelForTakeOver;
-    if (control === undefined || this.#isOwnerChecked || !mayNeedInherit || !this.#isNewArchive) return false;
+    if (control === undefined || this.#isOwnerChecked || !isRecovered(clusterId) || !this.#isNewArchive) return false;
     const { owner } = await control.survey({ epoch: this.#epoch });
     if (owner?.writer !== 'nodes' || owner.cluster === clusterId || !isSameLineage(owner.cluster, clusterId)) {
       this.#isOwnerChecked = true;
@@ -362,7 +343,6 @@ export class Archiver {
 
   /** Makes the archive read-only on all nodes, and across restarts (rule J9). */
   #recordDivergence(group: LogGroup, archive: ArchiveState): void {
-    if (group.replica.status.formatLevel < minFormatLevelForTakeOver) throw new Error(divergedMessage);
     const cluster = this.#node.context.log.clusterId ?? '';
     this.#propose(group, archive, { what: 'inherit', to: archive.to, cluster, atMs: 0, holdsBack: true });
   }
@@ -482,22 +462,14 @@ export class Archiver {
     const previous = step.what === 'begin' ? undefined : entries.at(-1)?.settings;
     const queryRules = recordQueryRules(this.#getQueryRules(group), previous);
     const { proofs = false, traceWindowMs, ...baseSettings } = this.#settings;
-    const hasWindow = traceWindowMs !== undefined && replica.status.formatLevel >= minFormatLevelForTraceRetention;
     const settings = {
       ...baseSettings,
-      ...(hasWindow && { traceWindowMs }),
+      ...(traceWindowMs !== undefined && { traceWindowMs }),
       ...(queryRules && { queryRules }),
-      ...(replica.status.formatLevel >= minFormatLevelForLeanArchiveFiles && { omitsAttributeFilter: true }),
+      omitsAttributeFilter: true,
+      ...(proofs && { proofs }),
     };
-    // Enable proofs only once all nodes support them, because older nodes would write the same files without a Merkle
-    // tree.
-    const hasProofs = proofs && replica.status.formatLevel >= minFormatLevelForProofs;
-    const record = {
-      ...step,
-      ...links,
-      epoch: this.#epoch,
-      settings: this.#withTenantFlag(hasProofs ? { ...settings, proofs } : settings),
-    };
+    const record = { ...step, ...links, epoch: this.#epoch, settings: this.#withTenantFlag(settings) };
     return replica.controlProposer.proposeArchive(record, archive?.newest.index ?? emptyLog.index) === 'appended';
   }
 
@@ -506,10 +478,10 @@ export class Archiver {
    * because the archive may still contain the data of tenants.
    */
   #withTenantFlag(settings: ArchiveSettings): ArchiveSettings {
-    const { formatLevel } = this.#node.requireGroup().replica.status;
     const hasTenants =
       this.#node.context.archiveJournal.entries.at(-1)?.settings.hasTenants === true ||
-      (formatLevel >= minFormatLevelForTenants && (hasTenantRules(settings) || this.#options.hasTenants?.() === true));
+      hasTenantRules(settings) ||
+      this.#options.hasTenants?.() === true;
     return hasTenants ? { ...settings, hasTenants } : settings;
   }
 

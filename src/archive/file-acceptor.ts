@@ -9,7 +9,6 @@
 import { QuorateError } from '../common/errors.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { waitUntil } from '../platform/timers.ts';
-import { minFormatLevelForDeletion } from '../raft/format-level.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import type { JournalEntry } from '../store/log/archive-journal.ts';
 import { toParquetKey } from './file-name.ts';
@@ -95,11 +94,6 @@ export class FileAcceptor {
       throw new QuorateError(
         'conflict',
         'only the leader can accept an archive file: send the request to the leader shown by `quorate cluster status`',
-      );
-    if (this.#node.requireGroup().replica.status.formatLevel < minFormatLevelForDeletion)
-      throw new QuorateError(
-        'conflict',
-        'accepting an archive file requires Quorate 0.6.0 or newer on every member: upgrade them first',
       );
     if (this.#pendingRequest !== null)
       throw new QuorateError('conflict', 'another archive file is being accepted: retry when that has finished');

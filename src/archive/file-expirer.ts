@@ -3,7 +3,6 @@
  * file with a longer period (rules J10 and J11 in docs/protocol.md). Runs on the leader.
  */
 import { toError } from '../common/errors.ts';
-import { minFormatLevelForTraceRetention } from '../raft/format-level.ts';
 import type { ArchiveState, LogIndex } from '../raft/types.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
@@ -114,18 +113,12 @@ export class FileExpirer {
     if (continuations === null) return null;
     const { traces: retainedTraces, untilMs: keepUntilMs } = continuations;
     const { replica, tombstones, tombstoneTracker } = node.requireGroup();
-    const { applied, formatLevel } = replica.status;
-    const hasOlderMembers = formatLevel < minFormatLevelForTraceRetention;
+    const { applied } = replica.status;
     const replacements: ArchivedFile[] = [];
     if (retainedTraces.length > 0) {
       // A pending purge would write different contents under the same name (rule J4).
       const unpurgedFiles = listUnpurgedFiles(node.context.archiveJournal.entries, tombstones.newestIndex);
-      if (
-        hasOlderMembers ||
-        tombstoneTracker.isRebuilding ||
-        unpurgedFiles.some((item) => item.file.name === file.name)
-      )
-        return null;
+      if (tombstoneTracker.isRebuilding || unpurgedFiles.some((item) => item.file.name === file.name)) return null;
       const task = { file: { ...file, keepUntilMs }, deletedTraces: [], retainedTraces, cleanTo: applied };
       replacements.push(...(await worker.purge(task)));
     }
@@ -133,6 +126,6 @@ export class FileExpirer {
     const traces = listHeldTraces(holds);
     const tracesToCopy = traces.filter((trace) => !hasTrace(retained, trace));
     if (tracesToCopy.length === 0) return replacements;
-    return [...replacements, ...(await worker.copyTraces({ ...file, omitsOrigin: hasOlderMembers }, tracesToCopy))];
+    return [...replacements, ...(await worker.copyTraces(file, tracesToCopy))];
   }
 }

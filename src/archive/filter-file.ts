@@ -6,9 +6,9 @@
  *
  * The checksum covers the prefix, which is everything before the parts. Nodes load that prefix into their trace index
  * (archive-trace-index.ts). Each part consists of a checksum and one shard of every row group's attribute filter
- * (value-filter.ts). Nothing reads the parts, and from format level 15 on, their shards are empty. Below that level,
- * they are still written, because all nodes must produce the same bytes. If the archive file has a Merkle tree, its
- * leaves follow the last part.
+ * (value-filter.ts). Nothing reads the parts. Their shards are empty in a range whose settings have
+ * `omitsAttributeFilter`, and after a purge of deleted traces. Other files fill them, because all nodes must produce the
+ * same bytes (rule J1 in docs/protocol.md). If the archive file has a Merkle tree, its leaves follow the last part.
  */
 import { CorruptionError } from '../store/storage-errors.ts';
 import {

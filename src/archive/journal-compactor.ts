@@ -3,7 +3,6 @@
  */
 import type { Limits } from '../common/limits.ts';
 import type { Executor } from '../platform/executor.ts';
-import { minFormatLevelForJournalSnapshots } from '../raft/format-level.ts';
 import type { ArchiveState, LogIndex } from '../raft/types.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
@@ -134,8 +133,8 @@ export class JournalCompactor {
 
   #startIfDue({ index, metadata, replica }: LogGroup): SnapshotAttempt | null {
     const { archiveJournal, tombstoneJournal, limits, platform } = this.#node.context;
-    const { formatLevel, term } = replica.status;
-    if (formatLevel < minFormatLevelForJournalSnapshots || !isSnapshotDue(archiveJournal.history, limits)) return null;
+    const { term } = replica.status;
+    if (!isSnapshotDue(archiveJournal.history, limits)) return null;
     const { erased } = metadata.current;
     if (erased !== undefined && !tombstoneJournal.hasLoaded(erased)) return null;
     const parts = buildSnapshot(archiveJournal, {

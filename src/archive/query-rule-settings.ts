@@ -36,8 +36,8 @@ export function findQueryRules(
 export interface QueryRuleStatus extends QueryRule {
   /** The traces that matched in the last day of the archive. Null if the rule has not applied to a file yet. */
   readonly matchedTraces: number | null;
-  /** Why the rule may keep no traces. Absent up to release 1.1.0. */
-  readonly warnings?: readonly string[];
+  /** Why the rule may keep no traces. */
+  readonly warnings: readonly string[];
 }
 
 export const noMatchWarning =
@@ -52,5 +52,8 @@ const sumRecentMatches = memoizeByJournal((files: readonly ArchivedFile[]) => {
   return totals;
 });
 
-export const describeQueryRules = (rules: readonly QueryRule[], files: readonly ArchivedFile[]): QueryRuleStatus[] =>
+export const describeQueryRules = (
+  rules: readonly QueryRule[],
+  files: readonly ArchivedFile[],
+): Omit<QueryRuleStatus, 'warnings'>[] =>
   rules.map((rule) => ({ ...rule, matchedTraces: sumRecentMatches(files).get(getQueryRuleKey(rule)) ?? null }));

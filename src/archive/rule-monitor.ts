@@ -22,7 +22,7 @@ export class RuleMonitor {
   /** Logs each warning when it appears. */
   logChanges(rules: readonly QueryRuleStatus[], logger: Logger): void {
     const findings = new Set<string>();
-    for (const { tenant, name, warnings = [] } of rules)
+    for (const { tenant, name, warnings } of rules)
       for (const warning of warnings) {
         const finding = JSON.stringify([tenant, name, warning]);
         if (!this.#loggedFindings.has(finding) && !findings.has(finding))

@@ -8,7 +8,6 @@ import { Backoff } from '../platform/backoff.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { limits } from '../common/limits.ts';
-import { minFormatLevelForTakeOver } from '../raft/format-level.ts';
 import { getClusterEpoch } from '../store/epoch.ts';
 import { encodeDeletions } from '../store/log/deletion-list.ts';
 import { groupCompleteDeletions } from '../store/log/tombstone-record.ts';
@@ -50,8 +49,7 @@ export class StatePublisher {
   /** Call this only while the cluster owns the archive, and after the journal is loaded. Never rejects. */
   async publish(group: LogGroup): Promise<void> {
     const { logger, platform } = this.#node.context;
-    // Publish only once every member respects the fence, because a take-over treats published state as proof of that.
-    if (group.replica.status.formatLevel < minFormatLevelForTakeOver || group.tombstoneTracker.isRebuilding) return;
+    if (group.tombstoneTracker.isRebuilding) return;
     if (platform.clock.monotonicMs() < this.#retryAtMs) return;
     try {
       await this.#publishChanges(group);

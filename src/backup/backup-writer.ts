@@ -123,7 +123,7 @@ export class BackupWriter extends BackupReader {
     // A list that the manifest does not know may number its parts differently.
     const isKnown = existingList !== null && (await this.isListCurrent('deletions'));
     if (!isKnown) this.change({ purged: [], completedParts: 0 });
-    // The command of 1.0.0 would trust a list that is marked as clean, although it does not cover the new files.
+    // A list that 1.0.0 marked as clean does not cover the new files, but a reader without the manifest would trust it.
     if (!isKnown || existingList.isClean || existingList.parts.length !== list.parts.length)
       await this.#writeList('deletions', encodeDeletions(list));
     this.change({ deletionsAtMs: Math.floor(list.atMs) });

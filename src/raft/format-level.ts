@@ -117,12 +117,6 @@ export const minFormatLevelForBackupReports = 13;
 export const isBackupListEntry = ({ kind, payload }: Pick<Entry, 'kind' | 'payload'>): boolean =>
   kind === 'noop' && payload.length > 0;
 
-/**
- * The levels that add nothing to the log that the `backup` and `archive write` commands of 1.0.0 would misread or drop
- * (rule BK6 in docs/protocol.md). Those commands read up to level `announced`. Raise `newest` only after checking that.
- */
-export const copyCompatibleLevels = { announced: 11, newest: 17 } as const;
-
 /** The lowest level at which the log records the safety policy. */
 export const minFormatLevelForPolicy: number = entryKinds.policy.formatLevel;
 

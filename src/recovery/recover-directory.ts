@@ -19,13 +19,7 @@ import type { KeyValueOperation } from '../platform/key-value.ts';
 import type { Platform } from '../platform/platform.ts';
 import { deriveRecoveredClusterId } from '../raft/cluster-id.ts';
 import { createVoterConfiguration } from '../raft/configuration.ts';
-import {
-  encodeFormatLevel,
-  minFormatLevelForDeletion,
-  minFormatLevelForTakeOver,
-  minFormatLevelForTenants,
-  getRequiredFormatLevel,
-} from '../raft/format-level.ts';
+import { encodeFormatLevel, minFormatLevelForTenants, getRequiredFormatLevel } from '../raft/format-level.ts';
 import {
   asIndex,
   asTerm,
@@ -94,8 +88,10 @@ export async function recoverDirectory(
       // The new entries get a term above every term that this directory has seen.
       const term = asTerm(Math.max(log.last.term, source.state?.term ?? 0, source.state?.promised.term ?? 0) + 1);
       const entryBuilder = new RecoveryEntryBuilder(log.last, { term, timeMs: Math.max(log.lastTimeMs, nowMs) });
-      if (getCarriedFormatLevel(carried) > formatLevel)
-        entryBuilder.append('format-level', encodeFormatLevel(getCarriedFormatLevel(carried)));
+      // The directory may predate the formats of the carried entries, of which tenants are the newest (rule B4).
+      const hasCarriedEntries = carried.archive !== null || carried.deletions !== null;
+      const newFormatLevel = hasCarriedEntries ? Math.max(formatLevel, minFormatLevelForTenants) : formatLevel;
+      if (newFormatLevel !== formatLevel) entryBuilder.append('format-level', encodeFormatLevel(newFormatLevel));
       entryBuilder.appendTombstones(carried.deletions ?? []);
       if (carried.archive !== null)
         appendInheritedArchive(entryBuilder, carried.archive, {
@@ -118,7 +114,6 @@ export async function recoverDirectory(
         ],
         { sync: true },
       );
-      const newFormatLevel = Math.max(formatLevel, getCarriedFormatLevel(carried));
       return await finishRecovery(hardStateFile, recoveryEntry, newFormatLevel, {
         clusterId,
         lastRetained: source.end,
@@ -175,14 +170,6 @@ function clampBackups(list: BackupList, { index, hash }: LogPosition): BackupLis
   if (list.newest.index <= index) return list;
   const items = list.items.map((item) => ({ ...item, isDiscontinued: item.isDiscontinued || item.last > index }));
   return { newest: { index, hash }, items };
-}
-
-/** Returns the format level that the carried entries require. */
-function getCarriedFormatLevel({ archive, deletions }: CarriedState): number {
-  const hasTenants = [...(deletions ?? []), ...(archive?.holds ?? [])].some(({ tenant }) => tenant !== undefined);
-  if (hasTenants || archive?.settings.hasTenants === true) return minFormatLevelForTenants;
-  if (archive !== null) return minFormatLevelForTakeOver;
-  return deletions === null ? 1 : minFormatLevelForDeletion;
 }
 
 /**

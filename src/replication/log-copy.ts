@@ -4,7 +4,6 @@
  */
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
-import { copyCompatibleLevels } from '../raft/format-level.ts';
 import { asIndex, emptyLog, type Entry, type LogIndex } from '../raft/types.ts';
 import type { MarkerSnapshot } from '../store/index/marker-snapshot.ts';
 import { postingBucketCount } from '../store/index/postings.ts';
@@ -14,6 +13,7 @@ import { encodeEntry } from '../store/log/entry.ts';
 import { encodeLogStreamHeader } from '../store/log/log-stream.ts';
 import { buildBase } from './maintenance/build-base.ts';
 import type { RaftNode } from './raft-node.ts';
+import { selectCopyLevel } from './upgrade/copy-level.ts';
 
 export interface LogCopy {
   /** This node's commit index when the copy started. The copy may end before it. */
@@ -26,8 +26,6 @@ export interface LogCopy {
  * Copies the committed entries after `afterIndex`, or from the oldest entry if it is null. The copy ends after about
  * `logSegmentBytesTarget`, and the caller continues from there. Rejects with `expired` if retention has deleted one of the
  * entries, and with `not-ready` if this node's log has not reached `afterIndex` yet.
- *
- * A client rejects a header above its `clientFormatLevel`, so the header names a lower level where that is safe.
  */
 export async function copyLog(
   node: RaftNode,
@@ -58,9 +56,7 @@ export async function copyLog(
             `entries after ${baseIndex} have expired: this node's log now starts after entry ${log.base?.position.index}`,
           );
         });
-  const isCompatible =
-    clientFormatLevel >= copyCompatibleLevels.announced && formatLevel <= copyCompatibleLevels.newest;
-  const headerLevel = isCompatible ? Math.min(segmentBase.formatLevel, clientFormatLevel) : segmentBase.formatLevel;
+  const headerLevel = selectCopyLevel(segmentBase.formatLevel, clientFormatLevel);
   async function* generateSegment(): LogCopy['segment'] {
     const facts = toStoredMetadata(metadata.current);
     yield encodeLogStreamHeader({ ...segmentBase, clusterId, formatLevel: headerLevel, facts });

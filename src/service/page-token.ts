@@ -21,7 +21,7 @@ export interface SearchContinuation {
 }
 
 const tokenVersion = 1;
-/** Added to `scanToNs` for `looksUpRecords`. An earlier release then scans the whole range, which is slow but correct. */
+/** Added to `scanToNs` for `looksUpRecords`. */
 const lookupFlag = 1n << 65n;
 const noLocalBlocksSuffix = '0';
 /** Excludes `last:`, because the token holds the resolved time range. */
@@ -40,7 +40,7 @@ export function encodePageToken(query: Query, { snapshot, time, position }: Sear
   const token = Buffer.from(fields.join(' ')).toString('base64url');
   if (localEnds === null) return token;
   const suffix = localEnds.map(({ origin, start, number }) => `${origin}.${start}.${number}`).join('=');
-  // Base64 decoding stops at `=`, so versions before 1.0 ignore the suffix and accept the token in a rolling upgrade.
+  // Base64 decoding stops at `=`, so the suffix does not disturb the fields.
   return `${token}=${suffix === '' ? noLocalBlocksSuffix : suffix}`;
 }
 

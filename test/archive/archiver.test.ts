@@ -109,36 +109,6 @@ test('nothing expires while the object store is down; afterward the archive catc
   expect(files.map(({ name }) => name)).toEqual([...worker.files.keys()]);
 });
 
-test("archives nothing while the members' format level does not support archive entries", async () => {
-  const cluster = new ArchivingCluster(new MemoryWorker());
-  for (const node of cluster.nodes) node.formats = { oldest: 1, newest: 3 };
-  await cluster.start(...cluster.nodes);
-  await cluster.waitUntilCaughtUp();
-  await cluster.writeFor(8, 1);
-  expect(cluster.worker.files.size).toBe(0);
-  expect(cluster.unreadableMessages).toEqual([]);
-});
-
-test('records no rule for a tenant, and reports why, until all members support tenants', async () => {
-  const keep = [{ service: '*', days: 2, tenant: 'prod' }];
-  const cluster = new ArchivingCluster(new MemoryWorker(), {}, keep);
-  const [, , oldNode] = cluster.nodes;
-  oldNode.formats = { oldest: 1, newest: 8 };
-  await cluster.start(...cluster.nodes);
-  await cluster.waitUntilCaughtUp();
-  await cluster.writeFor(8, 1);
-  const archive = cluster.leader?.runningStore.archive;
-  expect(archive?.latestEntryIndex).toBe(0);
-  expect(archive?.status?.failure).toContain('format level 9');
-
-  await cluster.scheduler.complete(oldNode.stop());
-  oldNode.formats = { oldest: 1, newest: 9 };
-  await cluster.start(oldNode);
-  await cluster.runUntil(() => cluster.spans.length === 8);
-  expect(cluster.leader?.runningStore.archive.status?.failure).toBeNull();
-  expect([...cluster.worker.files.keys()].filter((name) => !name.startsWith('keep=2d/'))).toEqual([]);
-});
-
 test('deletes a file when its retention period has elapsed, and not earlier', async () => {
   const cluster = new ArchivingCluster(new MemoryWorker(), {}, [{ service: '*', days: 2 }]);
   await cluster.start(...cluster.nodes);

@@ -6,7 +6,6 @@ import { expect, test } from 'vitest';
 import { FileAcceptor } from '../../src/archive/file-acceptor.ts';
 import { toParquetKey } from '../../src/archive/file-name.ts';
 import { silentLogger } from '../../src/common/logger.ts';
-import { minFormatLevelForDeletion } from '../../src/raft/format-level.ts';
 import type { RaftNode } from '../../src/replication/raft-node.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import { ManualClock } from '../support/manual-clock.ts';
@@ -29,7 +28,7 @@ test.each([
     { what: 'files', files: [file] },
     ...adoptions.map((step) => ({ what: 'adopt', ...step })),
   ];
-  const group = { replica: { status: { role: 'leader', formatLevel: minFormatLevelForDeletion } } };
+  const group = { replica: { status: { role: 'leader' } } };
   const context = { archiveJournal: { entries }, platform: { clock }, logger: silentLogger };
   const acceptor = new FileAcceptor({ group, requireGroup: () => group, context } as unknown as RaftNode);
 

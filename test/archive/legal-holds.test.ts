@@ -5,7 +5,6 @@
 import { expect, test } from 'vitest';
 import { type FileContentKind, parseHeldTrace, parseHeldTraceId, toHeldCopyName } from '../../src/archive/file-name.ts';
 import { findUnarchivedBlock, type TraceBlocks } from '../../src/archive/unarchived-blocks.ts';
-import { minFormatLevelForTenants } from '../../src/raft/format-level.ts';
 import { asIndex } from '../../src/raft/types.ts';
 import type { JournalEntry } from '../../src/store/log/archive-journal.ts';
 import type { ArchivedFile, Hold } from '../../src/store/log/archive-record.ts';
@@ -96,16 +95,6 @@ test('each tenant has its own copy of a held trace, which expires when that tena
   expect(await cluster.release(1)).toBeNull();
   await cluster.runFor(5_000);
   expect(listTenants()).toEqual(['staging']);
-});
-
-test('rejects the holds of tenants until every node supports them', async () => {
-  const cluster = new HoldCluster(new MemoryWorker());
-  cluster.nodes[2].formats = { oldest: 1, newest: minFormatLevelForTenants - 1 };
-  await cluster.startAll();
-  expect(await cluster.hold(1, 'a')).toBeNull();
-  expect(await cluster.hold(1, 'b', cluster.follower, 'prod')).toContain('tenants require format level');
-  expect(await cluster.release(1, 'a', cluster.follower, 'prod')).toContain('tenants require format level');
-  expect(listTickets(cluster.follower.runningStore.archive.holds)).toEqual(['a']);
 });
 
 test('sets hasTenants in journal entries once the cluster has had tenants, even after they are removed', async () => {

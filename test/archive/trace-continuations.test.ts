@@ -1,7 +1,6 @@
 /** A trace whose spans are in files with different retention periods stays whole (rule J11 in docs/protocol.md). */
 import { expect, test } from 'vitest';
 import { dayMs } from '../../src/common/units.ts';
-import { minFormatLevelForTraceRetention, supportedFormatLevels } from '../../src/raft/format-level.ts';
 import type { ArchiveSettings } from '../../src/store/log/archive-record.ts';
 import { everyMs, HoldCluster } from './hold-cluster.ts';
 import { MemoryWorker } from './memory-worker.ts';
@@ -69,21 +68,6 @@ test('a file does not expire while its neighbor is unreadable', async () => {
   cluster.worker.findSharedTraces = () => Promise.reject(new Error('the file is in cold storage'));
   await cluster.advanceDays(3, 10);
   expect(countParts(cluster)).toEqual([2, 1]);
-});
-
-test('the whole file is kept until the last member has been upgraded', async () => {
-  const cluster = createCluster();
-  const [, , oldNode] = cluster.nodes;
-  oldNode.formats = { oldest: 1, newest: minFormatLevelForTraceRetention - 1 };
-  await archiveParts(cluster, [400, 2], 70_000);
-  await cluster.advanceDays(3, 10);
-  expect(countParts(cluster)).toEqual([2, 1]);
-  oldNode.crash();
-  oldNode.formats = supportedFormatLevels;
-  await cluster.start(oldNode);
-  await cluster.waitUntilCaughtUp();
-  await cluster.advanceDays(1, 11);
-  expect(countParts(cluster)).toEqual([2, 0]);
 });
 
 test.each([

@@ -178,18 +178,13 @@ test('applies a deletion that is in the backup files but missing from the list a
   expect(node.runningStore.deletions.completedDeletions).toMatchObject([{ deletion: 1 }, { deletion: 2 }]);
 });
 
-test('restoring a backup from before the format upgrade omits the trace, and a joining node receives the deletion', async () => {
+test('restoring a backup from before the first deletion omits the trace, and a joining node receives the deletion', async () => {
   const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
-  const [first, , last] = cluster.nodes;
-  last.formats = { oldest: 1, newest: 4 };
+  const [first] = cluster.nodes;
   await cluster.start(...cluster.nodes);
   await cluster.waitUntilCaughtUp();
   await cluster.write(first, [1, 2, 3]);
   const oldBackup = await createBackup(cluster, first);
-  await cluster.scheduler.complete(last.stop());
-  last.formats = first.formats;
-  await cluster.start(last);
-  await cluster.runUntil(() => first.runningStore.cluster.replicaStatus?.formatLevel === first.formats.newest);
   const deletions = await deleteTraces(cluster, first, 2);
   for (const node of cluster.nodes) node.crash();
 

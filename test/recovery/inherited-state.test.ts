@@ -13,11 +13,6 @@ import { listSkippedFiles } from '../../src/common/archive-faults.ts';
 import { listFaults } from '../../src/common/gaps.ts';
 import { everySpan } from '../../src/query/language/query.ts';
 import { allTime } from '../../src/query/time/time-range.ts';
-import {
-  minFormatLevelForJournalSnapshots,
-  minFormatLevelForTenants,
-  supportedFormatLevels,
-} from '../../src/raft/format-level.ts';
 import type { Tuning } from '../../src/common/limits.ts';
 import { asIndex, asNodeId } from '../../src/raft/types.ts';
 import { decodeArchiveRecord } from '../../src/store/log/archive-record.ts';
@@ -495,22 +490,15 @@ test('a take-over resumes after a crash, and reports a file that it cannot read'
   expect(getProgress()).toMatchObject({ left: 0, sinceMs: expect.any(Number), failure: null });
 });
 
-test('a take-over is rejected until every member supports log records and tenants', async () => {
+test('a take-over adopts files of log records', async () => {
   const cluster = new RecoveryCluster();
-  const [node, , oldNode] = cluster.nodes;
-  oldNode.formats = { oldest: 1, newest: minFormatLevelForTenants - 1 };
+  const [node] = cluster.nodes;
   await cluster.start(...cluster.nodes);
   await cluster.waitUntilCaughtUp();
   await cluster.archiveAndTrim(node, 1);
 
   const recordFileName = 'keep=always/date=2026-12-17/logs-aaaaaaaa-000000000010-000000000019';
   cluster.location.files.set(recordFileName, []);
-  await expect(cluster.takeOver(node)).rejects.toThrow('0.10.0');
-
-  oldNode.crash();
-  oldNode.formats = supportedFormatLevels;
-  await cluster.start(oldNode);
-  await cluster.runFor(4_000);
   await cluster.takeOver(node);
   expect(listFileNames(node)).toContain(recordFileName);
 });
@@ -729,23 +717,6 @@ describe('with snapshots of the archive journal (rules J12 and J13 in docs/proto
     const node = await cluster.restore({ ...backup, until: { index } });
     expect(cluster.losses).toEqual([]);
     expect(await cluster.scheduler.complete(node.runningStore.archive.loadFiles())).toHaveLength(fileCount);
-  });
-
-  test('an existing journal is compacted only once every member has been upgraded', async () => {
-    const cluster = new RecoveryCluster(new MemoryLocation(), tuning);
-    const oldNode = cluster.nodes[2];
-    const { formats } = oldNode;
-    oldNode.formats = { ...formats, newest: minFormatLevelForJournalSnapshots - 1 };
-    await cluster.start(...cluster.nodes);
-    await cluster.waitUntilCaughtUp();
-    await cluster.archiveAndTrim(cluster.first, 1);
-    expect(listKinds(await cluster.backUp())).toEqual(['begin', 'files']);
-    oldNode.crash();
-    oldNode.formats = formats;
-    await cluster.start(oldNode);
-    await cluster.runFor(8_000);
-    expect(listKinds(await cluster.backUp())).toContain('snapshot');
-    expect(listFileNames(oldNode)).toEqual([...cluster.location.files.keys()]);
   });
 });
 

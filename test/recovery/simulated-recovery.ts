@@ -1,8 +1,9 @@
 /** Backs up, restores and recovers a simulated cluster, as the commands do. */
 import { type BackupFile, formatBackupFileName } from '../../src/recovery/backup-file.ts';
+import { getRequiredFormatLevel } from '../../src/raft/format-level.ts';
 import { asIndex, asNodeId } from '../../src/raft/types.ts';
-import { getPosition } from '../../src/store/log/entry.ts';
-import { readLogStream } from '../../src/store/log/log-stream.ts';
+import { encodeEntry, getPosition } from '../../src/store/log/entry.ts';
+import { encodeLogStreamHeader, readLogStream } from '../../src/store/log/log-stream.ts';
 import { ClockSkew } from '../sim/platform/clock.ts';
 import type { SimDiskState } from '../sim/platform/disk-state.ts';
 import { bootSimPlatform, type SimPlatform } from '../sim/platform/platform.ts';
@@ -17,6 +18,21 @@ export async function createBackup(cluster: StoreCluster, { runningStore }: Clus
       return toBackupFile(chunks);
     })(),
   );
+}
+
+/** Returns a backup of an older format level: the start of a node's log, up to the first entry of a later level. */
+export async function createOldBackup(
+  cluster: StoreCluster,
+  node: ClusterNode,
+  formatLevel: number,
+): Promise<BackupFile> {
+  const { base, entries } = await readLogStream((await createBackup(cluster, node)).read());
+  const chunks = [encodeLogStreamHeader({ ...base, formatLevel, facts: undefined })];
+  for await (const entry of entries) {
+    if (getRequiredFormatLevel(entry) > formatLevel) break;
+    chunks.push(encodeEntry(entry));
+  }
+  return toBackupFile(chunks);
 }
 
 export async function toBackupFile(chunks: readonly Uint8Array[]): Promise<BackupFile> {

@@ -5,7 +5,6 @@ import { realCodec } from '../../src/platform/real/codec.ts';
 import type { Executor } from '../../src/platform/executor.ts';
 import type { ProposalOutcome } from '../../src/replication/replica/proposals.ts';
 import { QuorateError } from '../../src/common/errors.ts';
-import { minFormatLevelForRollups, minFormatLevelForTenants } from '../../src/raft/format-level.ts';
 import { readSpanCount } from '../../src/store/blocks/block-format.ts';
 import { BlockReader } from '../../src/store/blocks/block-reader.ts';
 import { IngestBatcher } from '../../src/service/ingest.ts';
@@ -28,7 +27,7 @@ function setUp() {
   };
   const proposals: ((outcome: ProposalOutcome) => void)[] = [];
   const payloads: Uint8Array[] = [];
-  const cluster = { formatLevel: minFormatLevelForRollups, isFetchingTombstones: false };
+  const cluster = { isFetchingTombstones: false };
   const ingest = new IngestBatcher({
     clock,
     codec: realCodec,
@@ -42,7 +41,6 @@ function setUp() {
       payloads.push(payload);
       return new Promise((resolve) => proposals.push(resolve));
     },
-    getFormatLevel: () => cluster.formatLevel,
     confirmLocalAck: () => 'alone',
     createUnavailableError: () => new QuorateError('unavailable', 'no quorum'),
     onAcknowledged: () => undefined,
@@ -106,8 +104,7 @@ test('a turn adds at most four large exports', async () => {
 });
 
 test("one tenant's flood of small exports does not keep another's export out of the first block", async () => {
-  const { ingest, proposals, cluster } = setUp();
-  cluster.formatLevel = minFormatLevelForTenants;
+  const { ingest, proposals } = setUp();
   const request = encodeSpansAsExport(encodeSpanFields());
   for (let count = 0; count < 8 * limits.blockExportsMax; count += 1) void ingest.write(request, { tenant: 'noisy' });
   let isAcknowledged = false;
@@ -137,8 +134,7 @@ test('pipelines a bounded number of small blocks while commits are slow, without
 });
 
 test("a tenant's export is neither shed nor queued behind another tenant's backlog", async () => {
-  const { clock, ingest, proposals, cluster } = setUp();
-  cluster.formatLevel = minFormatLevelForTenants;
+  const { clock, ingest, proposals } = setUp();
   for (let count = 0; count < 4 * limits.blocksInFlightMax; count += 1)
     void ingest.write(largeExport, { tenant: 'busy' });
   await runEventLoop();
@@ -215,20 +211,16 @@ test('walks a large export in time slices, and a typical one synchronously', asy
   expect(slices()).toBeGreaterThan(5);
 });
 
-test('writes rollups into blocks as soon as the format level is raised (invariant U2 in test/sim/invariants.ts)', async () => {
-  const { ingest, proposals, payloads, cluster } = setUp();
+test('writes a summary of format 3, with rollups, into a block', async () => {
+  const { ingest, proposals, payloads } = setUp();
   // The export must span several frames, because single-frame blocks have no summary.
   const spans = Array.from({ length: 20 }, () => encodeSpanFields(bytesField(5, 'n'.repeat(10_000))));
-  for (const level of [minFormatLevelForRollups - 1, minFormatLevelForRollups]) {
-    cluster.formatLevel = level;
-    const written = ingest.write(encodeSpansAsExport(...spans));
-    await runEventLoop();
-    proposals.at(-1)?.('committed');
-    await written;
-  }
+  const written = ingest.write(encodeSpansAsExport(...spans));
+  await runEventLoop();
+  proposals.at(-1)?.('committed');
+  await written;
   const summaries = payloads.map((payload) => new BlockReader(payload, realCodec).storedSummary);
-  expect(summaries.map((summary) => summary?.format)).toEqual([1, 2]);
-  expect(summaries.map((summary) => summary?.rollups === null)).toEqual([true, false]);
+  expect(summaries.map((summary) => [summary?.format, summary?.rollups !== null])).toEqual([[3, true]]);
 });
 
 test('does not acknowledge a committed export while tombstones are being fetched, but does acknowledge one in mode ap', async () => {

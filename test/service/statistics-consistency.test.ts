@@ -1,5 +1,5 @@
 /** Compares the statistics of every node in a cluster with a full scan of the exports that the cluster accepted. */
-import { describe, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { asNodeId } from '../../src/raft/types.ts';
 import { createOperationGrouping, serviceGrouping } from '../../src/query/statistics/call-rates.ts';
 import { minuteMs } from '../../src/common/units.ts';
@@ -177,49 +177,4 @@ test('in mode ap, totals never decrease or exceed what was sent while blocks mov
   );
   await cluster.waitUntilCaughtUp();
   for (const node of cluster.nodes) expect(await fixture.readCounts(node)).toEqual(fixture.expectedCounts);
-});
-
-describe('a rolling upgrade under load', () => {
-  test('loses no counts when the format level is raised to 3', async () => {
-    const fixture = new RecordingCluster();
-    const { cluster } = fixture;
-    for (const node of cluster.nodes) node.formats = { oldest: 1, newest: 2 };
-    await fixture.start();
-    await fixture.send(20);
-    const levels = new Set<number>();
-    /** The latest total of each node since its last start. */
-    const totals = new Map<ClusterNode, number>();
-    const load = async (rounds: number, nodes: readonly ClusterNode[] = cluster.nodes): Promise<void> => {
-      for (let round = 0; round < rounds; round += 1) {
-        await fixture.send(1, nodes);
-        for (const node of nodes) {
-          const counts = await fixture.readCounts(node);
-          // Blocks of earlier format levels are counted in the background, and the result is incomplete until then.
-          if (counts === null) continue;
-          expect(sumSpans(counts)).toBeGreaterThanOrEqual(totals.get(node) ?? 0);
-          totals.set(node, sumSpans(counts));
-          levels.add(node.runningStore.cluster.replicaStatus?.formatLevel ?? 0);
-        }
-        await cluster.runFor(30);
-      }
-    };
-    await load(5);
-    for (const node of cluster.nodes) {
-      await cluster.scheduler.complete(node.stop());
-      totals.delete(node);
-      await load(
-        3,
-        cluster.nodes.filter((other) => other !== node),
-      );
-      node.formats = { oldest: 1, newest: 3 };
-      await cluster.start(node);
-      await cluster.waitUntilCaughtUp();
-      await load(10);
-    }
-    await load(30);
-    expect([...levels]).toEqual([2, 3]);
-    await cluster.runFor(2_000);
-    await cluster.waitUntilCaughtUp();
-    for (const node of cluster.nodes) expect(await fixture.readCounts(node)).toEqual(fixture.expectedCounts);
-  });
 });

@@ -18,14 +18,14 @@ import { requireOneTenant } from '../../common/tenants.ts';
 export async function backupRoutes(server: FastifyInstance, { archive, clock, cluster }: ApiOptions): Promise<void> {
   const serve = createRouter(server, clock);
   const listBackups = (): ResponseBody<typeof routes.listBackups> => ({
-    isSupported: cluster.backups.isSupported,
+    isSupported: true,
     backups: describeBackups({ cluster, archive }, true),
   });
 
   serve(routes.listBackups, async () => listBackups());
 
   serve(routes.reportBackup, async ({ body: { hasNewData, ...report } }) => {
-    if (cluster.backups.isSupported) await cluster.backups.change({ what: 'report', report, hasNewData });
+    await cluster.backups.change({ what: 'report', report, hasNewData });
     return listBackups();
   });
 

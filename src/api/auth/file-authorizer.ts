@@ -176,7 +176,7 @@ export class FileAuthorizer implements Authorizer {
       const client = name === undefined ? undefined : byCertificateName.get(name);
       if (client !== undefined) return client;
       if (anonymous.roles.has(role)) return anonymous;
-      // The web UI, including the one that older gateways serve, matches the prefix "this needs a token".
+      // The web UI matches the prefix "this needs a token".
       throw unauthenticatedError(`this needs a token with the ${role} role: send it as "Authorization: Bearer TOKEN"`);
     }
     // Node.js keeps only the first of duplicate headers, but a proxy in front of it may have checked another one.

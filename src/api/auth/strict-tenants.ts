@@ -1,8 +1,8 @@
 /**
  * A server ignores X-Scope-OrgID if tenants are not configured, or if the client's entry in the `--auth` file lists
  * none. A gateway or command that acts for one tenant would then read or write the default tenant instead. To prevent
- * this, it adds the Quorate-Strict-Tenants header, which makes the server reject such a request. Older releases ignore
- * both headers, so a server echoes the strict header of a request in its response, to show that it is supported.
+ * this, it adds the Quorate-Strict-Tenants header, which makes the server reject such a request. A server echoes the
+ * header in its response, to show that it has enforced it.
  */
 import { QuorateError } from '../../common/errors.ts';
 import { defaultTenant, strictTenantsHeader } from '../../common/tenants.ts';

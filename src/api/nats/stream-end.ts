@@ -37,10 +37,7 @@ interface SubjectReaderOptions {
 
 export const otherClustersHeader = 'Quorate-Other-Clusters';
 const maxOtherClusters = 16;
-/**
- * The header value if there are no other clusters. It cannot be left out, because a missing header identifies a
- * publisher that runs version 0.3.0.
- */
+/** The header value if there are no other clusters. */
 const noOtherClusters = 'none';
 /** Maximum number of messages to scan for an event of this cluster. */
 const maxScannedMessages = 100_000;
@@ -107,8 +104,7 @@ export class SubjectReader {
     const ancestors = await events.listAncestors();
     const clusterId = /"source":"\/clusters\/([^"]+)"/.exec(newestEvent.string())?.[1] ?? newestEventId;
     const isAncestor = ancestors.has(parseClusterEpoch(newestEventId) ?? '');
-    const isLegacy = otherClusters === '';
-    if (!scheduler.isOurTurn({ sequence: newestEvent.seq, cluster: clusterId, isLegacy, isAncestor })) return null;
+    if (!scheduler.isOurTurn({ sequence: newestEvent.seq, cluster: clusterId, isAncestor })) return null;
     const resolveCursor = (eventId: string): StreamCursor | null => {
       if (isOwn(eventId)) return parseStreamCursor(eventId);
       const lastSharedIndex = ancestors.get(parseClusterEpoch(eventId) ?? '');
@@ -121,7 +117,7 @@ export class SubjectReader {
     );
     const cursors = lastEventIds.map(resolveCursor).filter((cursor) => cursor !== null);
     if (cursors.length === 0) {
-      // Version 0.3.0 does not list other clusters, but the stream may still contain an event of this one.
+      // The list is bounded, and absent from the events of 0.3.0, so the stream may still have an event of this cluster.
       const thisClusterMessage = await this.#findNewestMessage(
         manager,
         info,

@@ -45,7 +45,7 @@ export function parseWebhookTarget(allLines: readonly string[], warn: Warn): Web
 
 /**
  * A line that starts with `whsec_` is a signing secret. A line such as `Secret: whsec_...` is an error, so that it is not
- * sent as a header, except with `allowsSecretsInHeaders`: `--change-webhook` files of version 1.0.0 may have one.
+ * sent as a header, except with `allowsSecretsInHeaders`, which `--change-webhook` sets.
  */
 export function parseSignedTarget(content: string, warn: Warn, { allowsSecretsInHeaders = false } = {}): SignedTarget {
   const lines = splitLines(content);

@@ -265,7 +265,7 @@ function parseStepNs(query: RawParameters, { startNs, endNs }: TempoTimeRange): 
   throw badRequest(`step ${text} is too small: a series can have at most ${maxSamples} samples`);
 }
 
-/** Earlier releases ignored this parameter, so an invalid value selects the default. */
+/** An invalid value selects the default. */
 const parseExemplarCount = ({ exemplars }: RawParameters): number | null =>
   typeof exemplars === 'string' && /^\d+$/.test(exemplars) ? Number(exemplars) : null;
 

@@ -3,7 +3,6 @@ import { z } from 'zod';
 import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { traceIdBytes } from '../../otlp/constants.ts';
-import { copyCompatibleLevels } from '../../raft/format-level.ts';
 import { parseTicket } from '../parameters/ticket.ts';
 import { parseOptionalTicket } from '../parameters/deletion-request.ts';
 import { getRawParameter, getIntegerParameter, parseLogIndex, getStringParameter } from '../parameters/parameters.ts';
@@ -71,7 +70,7 @@ const tombstoneCursor = {
   parse: getRawParameter,
 };
 
-/** Earlier releases ignore this parameter, so no value is an error. */
+/** Any other value selects the default. */
 const downloadConsistency = field(
   optionalString,
   'With `linearizable`, the node first waits until it has every committed entry.',
@@ -344,12 +343,8 @@ export const adminRoutes = {
       ),
       consistency: downloadConsistency,
       formatLevel: {
-        schema: z
-          .int()
-          .min(1)
-          .default(copyCompatibleLevels.announced)
-          .describe('The highest format level that the client can read.'),
-        parse: (source, name) => getIntegerParameter(source, name) ?? copyCompatibleLevels.announced,
+        schema: z.int().min(1).optional().describe('The highest format level that the client can read.'),
+        parse: (source, name) => getIntegerParameter(source, name) ?? undefined,
       },
       cell,
     },

@@ -8,7 +8,6 @@ import { BlockBuilder } from '../../store/blocks/block-builder.ts';
 import { type Fingerprint, computeFingerprint } from '../../store/blocks/fingerprint.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import type { HeldTrace } from '../../store/log/hold-list.ts';
-import type { CopySource } from '../archive-worker.ts';
 import type { TraceLocation } from '../archive-reader.ts';
 import { getContentKind, toFilterKey, toHeldCopyName, toParquetKey, parseHeldTrace } from '../file-name.ts';
 import type { FilterReader } from '../filter-file.ts';
@@ -25,7 +24,7 @@ import type { VerifyingReader } from './verifying-reader.ts';
 export async function copyHeldTraces(
   verifyingReader: VerifyingReader,
   codec: Codec,
-  file: CopySource,
+  file: ArchivedFile,
   traces: readonly HeldTrace[],
 ): Promise<readonly ArchivedFile[]> {
   const { store } = verifyingReader;
@@ -35,7 +34,7 @@ export async function copyHeldTraces(
     traces.map(({ traceId }) => [computeFingerprint(Buffer.from(traceId, 'hex')), []]),
   );
   for (const [fingerprint, group] of await listTraces(reader, file)) groupsByTrace.get(fingerprint)?.push(group);
-  const needsLeaves = file.omitsOrigin !== true && groupsByTrace.values().some((groups) => groups.length > 0);
+  const needsLeaves = groupsByTrace.values().some((groups) => groups.length > 0);
   const originalLeaves = needsLeaves ? await readMerkleLeaves(verifyingReader, file).catch(ignoreLostFilter) : null;
   const copies: ArchivedFile[] = [];
   for (const { traceId, tenant = defaultTenant } of traces) {

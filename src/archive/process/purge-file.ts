@@ -67,11 +67,12 @@ async function writeRemainder(
   source: Blob,
   path: string,
 ): Promise<WrittenFile | null> {
-  const { file, deletedTraces, retainedTraces, accepted, copiesRowGroups = false } = task;
+  const { file, deletedTraces, retainedTraces, accepted } = task;
   const [kind, mode] = [getContentKind(file.name), verifyingReader.store.tempFileMode];
   const excludedTraces = selectExcludedTraces(task);
   // The filter does not describe accepted contents.
-  if (copiesRowGroups && accepted === undefined && retainedTraces === undefined) {
+  const canCopyRowGroups = accepted === undefined && retainedTraces === undefined;
+  if (canCopyRowGroups) {
     const filter = await createLookupReader(verifyingReader).readFilter(file);
     const fingerprints = new Set<Fingerprint>();
     for (const { traceIds } of deletedTraces)
@@ -80,7 +81,7 @@ async function writeRemainder(
     const written = await writeWithoutTraces(path, { source, filter, excludedTraces, fingerprints, kind, mode });
     if (written !== 'unsupported') return written;
   }
-  const options = { kind, mode, omitsAttributeFilter: copiesRowGroups };
+  const options = { kind, mode, omitsAttributeFilter: canCopyRowGroups };
   return writeParquetFile(path, readStoredSpans(source, excludedTraces, kind), options);
 }
 

@@ -6,7 +6,7 @@ import type { ArchiveListener } from '../../common/archive-faults.ts';
 import { archiveWriterUrl } from '../../common/program-files.ts';
 import type { Entry } from '../../raft/types.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
-import type { ArchiveWorker, CopySource, PurgeTask, WriteTask } from '../archive-worker.ts';
+import type { ArchiveWorker, PurgeTask, WriteTask } from '../archive-worker.ts';
 import { type FileNameRange, toFilterKey } from '../file-name.ts';
 import type { LocationControl, LocationRequest, OwnerClaim } from '../location-control.ts';
 import type { SweepResult, SweepTask } from '../sweep.ts';
@@ -21,7 +21,7 @@ type WriterCall =
   | { readonly kind: 'clean'; readonly task: PurgeTask }
   | { readonly kind: 'sweep'; readonly task: SweepTask }
   | { readonly kind: 'find-shared'; readonly file: ArchivedFile; readonly otherFiles: readonly ArchivedFile[] }
-  | { readonly kind: 'copy'; readonly file: CopySource; readonly traces: readonly HeldTrace[] }
+  | { readonly kind: 'copy'; readonly file: ArchivedFile; readonly traces: readonly HeldTrace[] }
   | { readonly kind: 'remove'; readonly files: readonly ArchivedFile[]; readonly copies: readonly string[] | null }
   | { readonly kind: 'remove-ranges'; readonly ranges: readonly FileNameRange[] }
   /** Returns the subset of the files that are intact in the object store. */
@@ -123,7 +123,7 @@ class WritingProcess implements ArchiveWorker {
     return this.#request({ kind: 'find-shared', file, otherFiles });
   }
 
-  copyTraces(file: CopySource, traces: readonly HeldTrace[]): Promise<readonly ArchivedFile[]> {
+  copyTraces(file: ArchivedFile, traces: readonly HeldTrace[]): Promise<readonly ArchivedFile[]> {
     return this.#request({ kind: 'copy', file, traces });
   }
 

@@ -3,7 +3,6 @@ import { QuorateError } from '../../common/errors.ts';
 import { traceIdBytes } from '../../otlp/constants.ts';
 import type { RaftNode } from '../../replication/raft-node.ts';
 import { isSameLineage } from '../../raft/cluster-id.ts';
-import { minFormatLevelForTenants, firstReleaseByFormatLevel } from '../../raft/format-level.ts';
 import { getClusterEpoch } from '../../store/epoch.ts';
 import { decodeArchiveRecord, type Hold, type SkippedFile } from '../../store/log/archive-record.ts';
 import { hasTrace } from '../../store/tombstone-set.ts';
@@ -192,10 +191,6 @@ function findRejectionReason(
   const { archiveJournal, log } = node.context;
   // Both copies of the cluster name their files alike, so a take-over requires a new cluster ID.
   if (isBehindArchive(archiveJournal.entries, log.clusterId)) return divergedMessage;
-  // Until it is fenced, the previous cluster can add files of log records, or files with the spans of tenants. An older
-  // member could not purge the former, and would show the latter to every client.
-  if (node.requireGroup().replica.status.formatLevel < minFormatLevelForTenants)
-    return `a take-over requires Quorate ${firstReleaseByFormatLevel[minFormatLevelForTenants]} or newer on every member: upgrade them first`;
   if (owner?.writer === 'command')
     return 'this location was written by `quorate archive write` and cannot be taken over: choose another location for --archive';
   if (owner !== null && !isSameLineage(owner.cluster, log.clusterId ?? ''))

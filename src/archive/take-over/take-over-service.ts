@@ -4,7 +4,6 @@
  */
 import { toError, QuorateError } from '../../common/errors.ts';
 import type { RaftNode } from '../../replication/raft-node.ts';
-import { minFormatLevelForTraceRetention } from '../../raft/format-level.ts';
 import { getClusterEpoch } from '../../store/epoch.ts';
 import { encodeJournal } from '../../store/log/journal-chain.ts';
 import { getArchiveState } from '../../store/log/log-metadata.ts';
@@ -55,7 +54,6 @@ export class TakeOverService {
     const { refusal, owner } = await this.preview(options);
     if (refusal !== null) throw new QuorateError('conflict', refusal);
     const { inPlace, acceptLoss, by } = options;
-    const canRecheck = this.#node.requireGroup().replica.status.formatLevel >= minFormatLevelForTraceRetention;
-    await this.#submitChange({ what: 'take-over', from: owner, inPlace, by, ...(canRecheck && { acceptLoss }) });
+    await this.#submitChange({ what: 'take-over', from: owner, inPlace, by, acceptLoss });
   }
 }

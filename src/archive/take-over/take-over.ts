@@ -18,7 +18,7 @@ import { type ArchiveState, asIndex, emptyLog, type LogIndex } from '../../raft/
 import { getClusterEpoch } from '../../store/epoch.ts';
 import { hasTrace, toTraceSet } from '../../store/tombstone-set.ts';
 import type { ArchivedFile, ArchiveRecord, ArchiveSettings, SkippedFile } from '../../store/log/archive-record.ts';
-import { encodeTombstoneRecord, getDeletionFormatLevel } from '../../store/log/tombstone-record.ts';
+import { encodeTombstoneRecord } from '../../store/log/tombstone-record.ts';
 import { createHoldsUpdate } from '../../store/log/hold-list.ts';
 import type { JournalEntry } from '../../store/log/archive-journal.ts';
 import { getArchiveState } from '../../store/log/log-metadata.ts';
@@ -119,10 +119,6 @@ export class TakeOverAttempt {
   async #proposeDeletion(deletion: InheritedDeletion): Promise<void> {
     const { tombstoneJournal, archiveJournal } = this.#deps.node.context;
     const { metadata, replica } = this.#group;
-    if (getDeletionFormatLevel(deletion) > replica.status.formatLevel)
-      throw new Error(
-        'the previous cluster has tenant-scoped deletions, which require Quorate 0.10 or newer: upgrade every member',
-      );
     const traces = toTraceSet([deletion]);
     await this.#appendEntry(async () => {
       const { erased: tombstoneState } = metadata.current;

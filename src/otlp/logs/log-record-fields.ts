@@ -67,14 +67,12 @@ export class LogRecordFields {
   hasBodyAttribute = false;
   hasSeverityAttribute = false;
   readonly #bytes: Buffer;
-  readonly #readsRepeatNumbers: boolean;
   readonly #reader: WireReader;
   readonly #attributeReader: WireReader;
   /** Indexed by tag. */
   readonly #valuesByTag: (FieldValue | undefined)[] = [];
 
-  constructor(bytes: Buffer, readsRepeatNumbers: boolean) {
-    this.#readsRepeatNumbers = readsRepeatNumbers;
+  constructor(bytes: Buffer) {
     this.repeatNumber = new FieldValue(bytes);
     this.#bytes = bytes;
     this.#reader = new WireReader(bytes);
@@ -111,7 +109,7 @@ export class LogRecordFields {
       else if (tag === logRecordTags.attributes) this.#readAttribute(valueStart, reader.offset);
       else if (tag === logRecordTags.body) {
         if (reader.offset > valueStart || this.body.length === 0) this.body.push(valueStart, reader.offset);
-      } else if (tag === repeatNumberTag && this.#readsRepeatNumbers) this.repeatNumber.set(valueStart, reader.offset);
+      } else if (tag === repeatNumberTag) this.repeatNumber.set(valueStart, reader.offset);
       else if (knownFieldNumbers.has(tag >>> 3))
         throw new WireError(`field ${tag >>> 3} of a log record has unexpected wire type ${tag & 7}`, fieldStart);
       else if (this.unknownFields.at(-1) === fieldStart)

@@ -33,8 +33,6 @@ export interface TranslateLogsOptions {
   readonly receivedAtMs: number;
   /** The servers whose `--logs` flag a rejection refers to. The default is `the nodes`. */
   readonly whereToSetLogsFlag?: string;
-  /** If false, `repeatNumberTag` is an unknown field, as in releases without repeat numbers. The default is true. */
-  readonly readsRepeatNumbers?: boolean;
 }
 
 export interface TranslatedLogs {
@@ -106,7 +104,7 @@ class LogTranslator {
   constructor(logs: Uint8Array, options: TranslateLogsOptions) {
     this.#source = Buffer.from(logs.buffer, logs.byteOffset, logs.length);
     this.#reader = new WireReader(logs);
-    this.#fields = new LogRecordFields(this.#source, options.readsRepeatNumbers ?? true);
+    this.#fields = new LogRecordFields(this.#source);
     this.#options = options;
     this.#receivedAtBytes.writeBigUInt64LE(BigInt(Math.round(options.receivedAtMs)) * nsPerMs);
   }

@@ -10,7 +10,6 @@ import { QuorateError, toError } from '../../common/errors.ts';
 import { formatIsoTime } from '../../common/format.ts';
 import { hourMs, KiB, minuteMs } from '../../common/units.ts';
 import { Sleeper, waitUntil } from '../../platform/timers.ts';
-import { minFormatLevelForAlertDeltas, minFormatLevelForAlerts } from '../../raft/format-level.ts';
 import type { ProposeResult } from '../../raft/options.ts';
 import { type AlertSnapshot, asIndex, type Term, toNodeId } from '../../raft/types.ts';
 import type { LogGroup } from '../../replication/log-group.ts';
@@ -122,7 +121,7 @@ export class AlertEvaluator {
   async #poll(group: LogGroup): Promise<void> {
     const { limits, platform, diskMonitor } = this.#options.views.node.context;
     const { clock } = platform;
-    const { role, formatLevel, last } = group.replica.status;
+    const { role, last } = group.replica.status;
     const { stalledMs } = group;
     if (role !== 'leader') this.#discardDraft();
     if (stalledMs !== null) {
@@ -133,7 +132,7 @@ export class AlertEvaluator {
     if (this.#hadOutage && group.metadata.current.alerts !== undefined && role === 'leader')
       this.#graceEndMs = startMs + limits.alertGraceMs;
     const ruleSet = this.#options.getRuleSet();
-    const canEvaluate = role === 'leader' && formatLevel >= minFormatLevelForAlerts;
+    const canEvaluate = role === 'leader';
     this.#hadOutage ||= diskMonitor.noSpaceError !== null;
     if (canEvaluate && (group.notReadyReason !== null || diskMonitor.noSpaceError !== null)) return;
     this.#hadOutage = false;
@@ -267,7 +266,6 @@ export class AlertEvaluator {
   #findDeltaBase({ replica, metadata }: LogGroup, draft: Draft, nowMs: number): AlertSnapshot | undefined {
     const { alerts } = metadata.current;
     const isDelta =
-      replica.status.formatLevel >= minFormatLevelForAlertDeltas &&
       (alerts?.state.length ?? 0) >= minDeltaStateBytes &&
       nowMs - draft.fullStateAtMs < fullStateIntervalMs &&
       // Otherwise every trim would repeat the state.

@@ -1,8 +1,6 @@
 /**
  * The replicated state of the alert rules (rule AL1 in docs/protocol.md). Property names are serialized keys, and times
  * are log times. The state has trace IDs, groups and measured values, but no other span content and no query text.
- *
- * During a rolling upgrade, a leader that runs 1.0.0 can take over. It keeps the properties that it does not know.
  */
 import type {
   AlertCloseReason,
@@ -46,9 +44,6 @@ export interface OverflowBatch extends Pick<AlertInterval, 'firedAtMs' | 'isEdit
 export interface Overflow extends AlertInterval {
   /** Oldest first. */
   batches: OverflowBatch[];
-  /** The range of their triggers. Only 1.0.0 reads it. */
-  readonly cursor: TriggerCursor;
-  lastIndex: number;
 }
 
 interface BaseRuleState {

@@ -123,12 +123,9 @@ export class TraceAlerts {
     this.emit({ state: 'firing', timeMs, traceId, ...caveats });
     state.traces = state.traces.filter((trace) => trace.traceId !== traceId);
     if (this.#hasFreeSlot) return void state.traces.push({ traceId, firedAtMs: nowMs, ...caveats });
-    const lastIndex = state.cursor.batch?.lastIndex ?? state.cursor.index;
-    if (state.overflow === null || !isOpen(state.overflow))
-      state.overflow = { firedAtMs: nowMs, batches: [], cursor: { ...state.cursor }, lastIndex };
+    if (state.overflow === null || !isOpen(state.overflow)) state.overflow = { firedAtMs: nowMs, batches: [] };
     const { batches } = state.overflow;
     const last = batches.at(-1);
-    state.overflow.lastIndex = lastIndex;
     if (last?.index === 0) last.open = (readBits(last) | bit).toString(16);
     else batches.push({ index: 0, firedAtMs: nowMs, open: bit.toString(16) });
   }
@@ -239,7 +236,7 @@ export class TraceAlerts {
   }
 }
 
-/** Derives the batches of each open overflow from the events, because 1.0.0 does not maintain them. */
+/** Derives the batches of each open overflow from the events, because a state that 1.0.0 stored lacks them. */
 export async function rebuildOverflows(
   { rules, lastEventIndex }: AlertState,
   readEntry: (index: number) => Promise<Entry | null>,

@@ -15,7 +15,6 @@ import { limits } from '../../common/limits.ts';
 import { createMutex } from '../../platform/semaphore.ts';
 import { Sleeper, waitUntil } from '../../platform/timers.ts';
 import { listReplicas } from '../../raft/configuration.ts';
-import { minFormatLevelForDeletion } from '../../raft/format-level.ts';
 import { asIndex, type LogIndex, type NodeId, toNodeId, zeroHash } from '../../raft/types.ts';
 import { toTraceSet } from '../../store/tombstone-set.ts';
 import { selectTenantHolds } from '../../store/log/hold-list.ts';
@@ -23,7 +22,6 @@ import type { Hold } from '../../store/log/archive-record.ts';
 import {
   decodeTombstoneRecord,
   encodeTombstoneRecord,
-  getDeletionFormatLevel,
   getDeletionTenant,
   type TombstonePart,
   type TombstoneRecord,
@@ -88,18 +86,6 @@ export class DeletionService {
   }
 
   async #deleteTraces(command: DeletionCommand): Promise<number> {
-    const { formatLevel } = this.#node.requireGroup().replica.status;
-    // An older leader cannot decode the request.
-    if (formatLevel < minFormatLevelForDeletion)
-      throw new QuorateError(
-        'conflict',
-        'deleting traces requires Quorate 0.6 or newer on every member: check their versions with `quorate cluster status` and upgrade them first',
-      );
-    if (formatLevel < getDeletionFormatLevel(command))
-      throw new QuorateError(
-        'conflict',
-        `deleting traces in tenant "${getDeletionTenant(command)}" requires Quorate 0.10 or newer on every member: check their versions with \`quorate cluster status\` and upgrade them first`,
-      );
     if (command.traceIds.length === 0 || command.traceIds.length % traceIdBytes !== 0)
       throw new QuorateError('bad-request', 'a deletion requires at least one trace ID, and each ID must be 16 bytes');
     const atMs = Math.max(0, Math.round(this.#node.context.platform.clock.nowMs()));

@@ -31,7 +31,7 @@ export interface BlockContent extends Omit<BlockHeader, 'id' | 'traceCount' | 'f
 
 export type Section = readonly [tag: number, bytes: Uint8Array];
 
-/** Returns no section if the count is 0, so that a block without log records is readable at every format level. */
+/** Returns no section if the count is 0. */
 export function encodeRecordCount(recordCount: number): Section[] {
   const bytes = new Uint8Array(4);
   toDataView(bytes).setUint32(0, recordCount);

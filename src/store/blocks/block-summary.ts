@@ -13,7 +13,6 @@ import type { Codec } from '../../platform/codec.ts';
 import type { Section } from './block-encoding.ts';
 import { sectionTags } from './block-format.ts';
 import { CorruptionError } from '../storage-errors.ts';
-import { minFormatLevelForRollups, minFormatLevelForUrlAddresses } from '../../raft/format-level.ts';
 import { decodeCompressed, encodeCompressed, getUint64, setUint64, toDataView } from '../record.ts';
 import { ByteWriter, type StringColumn, VarintReader } from '../varint.ts';
 import { BlockRollups } from './block-rollups.ts';
@@ -108,10 +107,6 @@ export type SummaryFormat = 1 | 2 | 3;
 export const toSummaryFormat = (number: number | undefined): SummaryFormat =>
   number === 2 || number === 3 ? number : 1;
 
-/** Returns the latest format that all nodes can read at this format level. */
-export const getSummaryFormat = (formatLevel: number): SummaryFormat =>
-  formatLevel >= minFormatLevelForUrlAddresses ? 3 : formatLevel >= minFormatLevelForRollups ? 2 : 1;
-
 export class BlockSummary {
   readonly format: SummaryFormat;
   /** Everything except the Bloom filter, as encoded by `encodeSummaryTable`. */
@@ -164,6 +159,7 @@ export interface FilterBytes {
   readonly bytes: Uint8Array;
 }
 
+/** The format of new blocks. The others are written only to reproduce a stored block. */
 export const latestSummaryFormat: SummaryFormat = 3;
 const saltBytes = 4;
 const location = 'block summary';

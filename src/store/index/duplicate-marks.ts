@@ -19,7 +19,7 @@ export interface DuplicateMark {
 
 /**
  * A mark without an original hides nothing. Its span has the IDs and the start time of an earlier one, but probably
- * other contents. Version 1.0.0 ignores such marks, and does not write them.
+ * other contents.
  */
 export const isDifferingCopy = ({ original }: DuplicateMark): boolean => original === 0;
 
@@ -38,7 +38,7 @@ export interface BlockMarks extends Pick<DuplicateCounts, 'block' | 'uncertainCo
 
 /**
  * Version 1.0.0 cut its search short whenever wrong clocks widened the time ranges of windows. Later records that have
- * uncertain spans start with this empty block, which that version ignores.
+ * uncertain spans start with this empty block.
  */
 const finalSearchMarker: BlockMarks = { block: asIndex(0), uncertainCount: 0, marks: [] };
 

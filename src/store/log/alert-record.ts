@@ -3,7 +3,7 @@
  * with the event, which is empty if nothing changed. Both are JSON that only src/service/alerts interprets. The log
  * metadata carries the newest state across trims.
  *
- * From format level 14 on, the first line can be a *delta* instead: an array with the index of the previous `alert`
+ * The first line can be a *delta* instead: an array with the index of the previous `alert`
  * entry, followed by the parts of the new state. A part is either text, or a range of the previous state.
  */
 import { isAlertDelta } from '../../raft/format-level.ts';

@@ -63,7 +63,7 @@ export interface ArchivedFile {
    */
   readonly tree?: MerkleTreeHead;
   /**
-   * Overrides the retention period in the name (format level 11). The file has expired, except for the traces that
+   * Overrides the retention period in the name. The file has expired, except for the traces that
    * continue in other files, the first of which expires at this time.
    */
   readonly keepUntilMs?: number;
@@ -102,10 +102,7 @@ export interface KeepRule {
   /** `*` matches all services. */
   readonly service: string;
   readonly days: number;
-  /**
-   * Absent if the rule applies to all tenants. Requires format level 9, because an older node would apply the rule to
-   * all of them.
-   */
+  /** Absent if the rule applies to all tenants. */
   readonly tenant?: string;
 }
 
@@ -118,16 +115,16 @@ export interface ArchiveSettings {
   readonly everyMs: number;
   /** The retention rules. If empty, all traces are kept indefinitely. */
   readonly keep: readonly KeepRule[];
-  /** The rules of --archive-rules, if there are any (format level 15). */
+  /** The rules of --archive-rules, if there are any. */
   readonly queryRules?: RecordedQueryRules;
-  /** The value of --archive-trace-window, if it is set (format level 11). */
+  /** The value of --archive-trace-window, if it is set. */
   readonly traceWindowMs?: number;
   /** Whether files get a Merkle tree. Defaults to false. */
   readonly proofs?: boolean;
-  /** Present from format level 15 on. See src/archive/filter-file.ts. */
+  /** Absent in entries from before format level 15. See src/archive/filter-file.ts. */
   readonly omitsAttributeFilter?: boolean;
   /**
-   * Present once the cluster has had tenants (format level 9). Proofs then do not disclose this entry's payload
+   * Present once the cluster has had tenants. Proofs then do not disclose this entry's payload
    * (src/archive/proofs/entry-digest.ts).
    */
   readonly hasTenants?: boolean;
@@ -156,7 +153,7 @@ const settings = shape({
 export interface Hold {
   /** 32 hex digits. */
   readonly traceId: string;
-  /** The tenant whose trace is held. Absent for the default tenant; any other tenant requires format level 9. */
+  /** The tenant whose trace is held. Absent for the default tenant. */
   readonly tenant?: string;
   /** The reason for the hold, for example a case number. */
   readonly ticket: string;
@@ -231,7 +228,7 @@ const archiveRecord = variants(
       files: list(archivedFile),
       cleanTo: logIndex,
       atMs: wholeNumber,
-      /** Present if an operator accepted that spans of `names` are gone (format level 11). */
+      /** Present if an operator accepted that spans of `names` are gone. */
       isLoss: optional(boolean),
       /** Only within a snapshot: the number of purged files that `names` omits. */
       omittedNames: optional(wholeNumber),
@@ -257,7 +254,7 @@ const archiveRecord = variants(
     /** Archiving stops, and the log expires as if there were no archive. */
     stop: {},
     /**
-     * Written by a recovery or a restore (format level 6, like the records below). The new cluster reads the files
+     * Written by a recovery or a restore. The new cluster reads the files
      * listed in the journal, but writes nothing to the archive until it has taken it over (rule J8 in
      * docs/protocol.md). `cluster` is the previous cluster. `holdsAsOf` is the last entry of the previous log that this
      * cluster has; it is absent if some holds of that log were lost.
@@ -291,7 +288,7 @@ const archiveRecord = variants(
       warnings: list(string),
     },
     /**
-     * One part of a snapshot that replaces the chain up to the entry `through` (format level 11). It takes effect with
+     * One part of a snapshot that replaces the chain up to the entry `through`. It takes effect with
      * its last part. `previousSnapshot` is the last part of the snapshot before it.
      */
     snapshot: {

@@ -2,8 +2,7 @@
  * The backups that a cluster knows (rule BK5 in docs/protocol.md). Each change stores the whole list, and the log
  * metadata carries the newest one across trims.
  *
- * The list is the payload of a `noop` entry. The `backup` command of 1.0.0 rejects an unknown kind of entry, but copies
- * any payload.
+ * The list is the payload of a `noop` entry.
  */
 import type { BackupList, Entry, KnownBackup } from '../../raft/types.ts';
 import { parseJson, validateFields } from '../record.ts';

@@ -43,9 +43,8 @@ interface Header extends Omit<DeletionList, 'parts'> {
 }
 
 /**
- * Version 2 adds tenants. It is used only if necessary, so that older releases can read all other lists. They must
- * reject this one, because they would apply every deletion to the default tenant. Version 3 is an increment, which
- * is sent only to a client that requests one, and is never stored.
+ * Version 2 has tenants, and version 1 has only the default tenant. Version 3 is an increment, which is sent only to a
+ * client that requests one, and is never stored.
  */
 const formatVersions = { withoutTenants: 1, withTenants: 2, increment: 3 };
 const headerReader = shape({

@@ -20,7 +20,7 @@ export const getHoldTenant = ({ tenant = defaultTenant }: Pick<Hold, 'tenant'>):
 export const selectTenantHolds = <Item extends Pick<Hold, 'tenant'>>(holds: readonly Item[], tenant: string): Item[] =>
   holds.filter((hold) => getHoldTenant(hold) === tenant);
 
-/** Omits the default tenant, so that a cluster without tenants writes nothing that older nodes would not understand. */
+/** The default tenant is stored as an absent key. */
 export const toHeldTrace = (traceId: string, tenant = defaultTenant): HeldTrace =>
   tenant === defaultTenant ? { traceId } : { traceId, tenant };
 

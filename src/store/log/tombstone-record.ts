@@ -7,7 +7,6 @@
  */
 import { defaultTenant } from '../../common/tenants.ts';
 import { traceIdBytes } from '../../otlp/constants.ts';
-import { minFormatLevelForDeletion, minFormatLevelForTenants } from '../../raft/format-level.ts';
 import type { TombstoneState, Entry, LogIndex, EntryRef } from '../../raft/types.ts';
 import { CorruptionError } from '../storage-errors.ts';
 import { parseJson, validateFields, toDataView } from '../record.ts';
@@ -58,10 +57,6 @@ const jsonFields = shape({
 const lengthBytes = 4;
 
 export const getDeletionTenant = ({ tenant = defaultTenant }: Pick<TenantTraceIds, 'tenant'>): string => tenant;
-
-/** An older binary would ignore the tenant, and delete the default tenant's traces instead. */
-export const getDeletionFormatLevel = (deletion: Pick<TenantTraceIds, 'tenant'>): number =>
-  getDeletionTenant(deletion) === defaultTenant ? minFormatLevelForDeletion : minFormatLevelForTenants;
 
 /** Validates the record first and throws `ShapeError`, because an undecodable entry would stop every node. */
 export function encodeTombstoneRecord({ traceIds, tenant, ...fields }: TombstoneRecord): Uint8Array {

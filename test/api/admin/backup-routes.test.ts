@@ -28,9 +28,10 @@ afterAll(async () => {
 test.each([
   ['all', '', 200, /clusterId/],
   ['all', '?after=1', 200, /clusterId/],
-  // The commands of 1.0.0 send no level, and reject a header above their own.
-  ['all', '?after=1', 200, /"formatLevel":11\b/],
-  ['all', '?after=1&formatLevel=13', 200, /"formatLevel":13\b/],
+  ['all', '?after=1', 200, /"formatLevel":17\b/],
+  // A command rejects a header above its own level.
+  ['all', '?after=1&formatLevel=16', 200, /"formatLevel":16\b/],
+  ['all', '?after=1&formatLevel=15', 400, /upgrade it to Quorate 1\.2\.0/],
   ['all', '?after=one', 400, /must be a log index/],
   ['all', '?after=9000', 503, /has not committed entry 9000 yet \(commit index is \d+\)/],
   ['limited', '', 403, /limited is restricted to specific services/],

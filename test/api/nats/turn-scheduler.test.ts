@@ -16,8 +16,7 @@ function setUp() {
   const secondsUntilTurn = (overrides: Partial<ForeignEvent> = {}): number | null => {
     for (let seconds = 0; seconds < 60; seconds += 1) {
       sequence += 1;
-      if (scheduler.isOurTurn({ sequence, cluster: 'c1', isLegacy: false, isAncestor: false, ...overrides }))
-        return seconds;
+      if (scheduler.isOurTurn({ sequence, cluster: 'c1', isAncestor: false, ...overrides })) return seconds;
       clock.advance(1_000);
     }
     return null;
@@ -34,20 +33,6 @@ test('waits one turn whenever another cluster publishes continuously, and warns 
   expect(warnings).toEqual([
     expect.stringMatching(/^another cluster \(c1\) has published to events\. .*--nats-subject/),
   ]);
-});
-
-test('waits for a doubling period of silence from version 0.3.0, which republishes its whole log after each foreign event', () => {
-  const { clock, scheduler, secondsUntilTurn } = setUp();
-  expect(secondsUntilTurn({ isLegacy: true })).toBeNull();
-  for (const silenceMs of [turnDurationMs, 2 * turnDurationMs, 4 * turnDurationMs]) {
-    const event = { sequence: silenceMs, cluster: 'c1', isLegacy: true, isAncestor: false };
-    expect(scheduler.isOurTurn(event)).toBe(false);
-    clock.advance(silenceMs - 1);
-    expect(scheduler.isOurTurn(event)).toBe(false);
-    clock.advance(1);
-    expect(scheduler.isOurTurn(event)).toBe(true);
-    scheduler.recordPublish();
-  }
 });
 
 test('warns about the cluster that this one was restored from only if it is still publishing', () => {

@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
+import type { PurgeTask } from '../../../src/archive/archive-worker.ts';
 import { toParquetKey } from '../../../src/archive/file-name.ts';
 import { createLookupReader } from '../../../src/archive/process/file-reader.ts';
 import { listEncodedGroups } from '../../../src/archive/process/parquet/row-group-joiner.ts';
@@ -55,9 +56,11 @@ test('removes the only trace of a tenant from the first of two row groups, and r
   })) as [ArchivedFile];
   expect(readCount).toBe(1);
   const deletedTraces = [{ tenant: 'prod', traceIds: Buffer.from(deleted.traceId, 'hex') }];
-  const purge = async (copiesRowGroups: boolean, cleanTo: number) =>
-    (await purgeFile(open(), { file, deletedTraces, cleanTo: asIndex(cleanTo), copiesRowGroups }))[0] as ArchivedFile;
-  const [copy, rewrite] = [await purge(true, 100), await purge(false, 101)];
+  const purge = async (cleanTo: number, options: Partial<PurgeTask> = {}) =>
+    (await purgeFile(open(), { file, deletedTraces, cleanTo: asIndex(cleanTo), ...options }))[0] as ArchivedFile;
+  const copy = await purge(100);
+  // An accepted file is always rewritten row by row.
+  const rewrite = await purge(101, { accepted: { sha256: file.sha256, heldTraces: [] } });
   const [original, copied, rewritten] = await Promise.all([file, copy, rewrite].map(readFile));
   expect(copy).toMatchObject({ spans: file.spans - 2, tree: file.tree });
   expect(copied?.rows === rewritten?.rows).toBe(true);

@@ -162,11 +162,13 @@ test.each(clients)('the held copy of $tenant is proven exactly as its expired fi
 });
 
 test.each([
-  ['was made below format level 11', true],
+  ['has no link to its origin', true],
   ['was adopted without its source', false],
 ])('a held copy that %s is proven by its own tree', async (_, omitsOrigin) => {
   const source = await writeFile(omitsOrigin ? 41 : 51, clients);
-  const held = await copyHeldTraces(verifyingReader, realCodec, { ...source, omitsOrigin }, [{ traceId }]);
+  // A copy gets no link to its origin if the leaves of the source do not match its tree.
+  const unlinkableSource = { ...source, tree: { leaves: 1, root: zeroHash } };
+  const held = await copyHeldTraces(verifyingReader, realCodec, omitsOrigin ? unlinkableSource : source, [{ traceId }]);
   const history = [
     encodePayload({ what: 'files', files: omitsOrigin ? [source] : [] }),
     encodePayload({ what: 'expire', names: [], held }),

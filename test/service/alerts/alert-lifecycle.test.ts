@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { hourMs } from '../../../src/common/units.ts';
 import { sleep } from '../../../src/platform/timers.ts';
-import { isAlertDelta, minFormatLevelForAlertDeltas, supportedFormatLevels } from '../../../src/raft/format-level.ts';
+import { isAlertDelta } from '../../../src/raft/format-level.ts';
 import { restoreBackup } from '../../../src/recovery/restore-backup.ts';
 import { ControlProposer } from '../../../src/replication/replica/control-proposer.ts';
 import { AlertLog } from '../../../src/service/alerts/alert-log.ts';
@@ -150,10 +150,8 @@ test('a state that 1.0.0 wrote keeps its position and its alerts, including thos
   expect(await readClosings(cluster)).toEqual([1, 2, 3, 4].map((trace) => `NoLedger resolved ${trace} recovered`));
 });
 
-test('events repeat the open alerts only until every node can read deltas, which restarts and restores apply', async () => {
+test('events store deltas instead of all open alerts, which restarts and restores apply', async () => {
   const cluster = new AlertCluster([paymentRule]);
-  const [, , oldNode] = cluster.nodes;
-  oldNode.formats = { ...supportedFormatLevels, newest: minFormatLevelForAlertDeltas - 1 };
   await cluster.startAll();
   const fire = async (traces: number[]) => {
     await cluster.send('payment', traces);
@@ -161,22 +159,19 @@ test('events repeat the open alerts only until every node can read deltas, which
     return (await cluster.readEntries()).findLast(({ kind }) => kind === 'alert')?.payload.length;
   };
   await fire(listNumbers(90, 1));
-  expect(await fire([91])).toBeGreaterThan(6_000);
-  await cluster.scheduler.complete(oldNode.stop());
-  oldNode.formats = supportedFormatLevels;
-  await cluster.startAll();
-  await cluster.runFor(5_000);
+  await fire([91]);
   expect(await fire([92])).toBeLessThan(1_000);
   const files = [await createBackup(cluster, cluster.leader as ClusterNode)];
   for (const node of cluster.nodes) node.crash();
   await cluster.startAll();
   expect([cluster.openTraces, cluster.unreadableMessages]).toEqual([listNumbers(92, 1), []]);
   for (const node of cluster.nodes) node.crash();
+  const [{ id }] = cluster.nodes;
   const disk = new SimDiskState(cluster.random.fork('restored'));
   await cluster.scheduler.complete(
-    restoreBackup({ platform: bootPlatform(cluster, disk), node: oldNode.id, files, until: null }),
+    restoreBackup({ platform: bootPlatform(cluster, disk), node: id, files, until: null }),
   );
-  await startSingleNode(cluster, oldNode.id, disk);
+  await startSingleNode(cluster, id, disk);
   expect(cluster.openTraces).toEqual(listNumbers(92, 1));
 });
 

@@ -9,7 +9,6 @@ import type { Clock } from '../../../src/platform/clock.ts';
 import { sleep } from '../../../src/platform/timers.ts';
 import { OpenBlockCache } from '../../../src/query/spans/block-cache.ts';
 import { SpanScan } from '../../../src/query/scan/span-scan.ts';
-import { minFormatLevelForAlerts, supportedFormatLevels } from '../../../src/raft/format-level.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import { AlertLog } from '../../../src/service/alerts/alert-log.ts';
 import { readLogStream } from '../../../src/store/log/log-stream.ts';
@@ -159,21 +158,6 @@ test('in ap mode, an alert names an isolated node, whose span resolves it once i
   expect(cluster.status.openTraces).toMatchObject([{ unreplicated: [isolated.id] }]);
   cluster.network.heal();
   await cluster.runUntil(() => cluster.leader !== null && cluster.status.state === 'ok');
-});
-
-test('rules wait until every node can read alert entries', async () => {
-  const cluster = new AlertCluster([paymentRule]);
-  const [, , oldNode] = cluster.nodes;
-  oldNode.formats = { ...supportedFormatLevels, newest: minFormatLevelForAlerts - 1 };
-  await cluster.startAll();
-  await pay(cluster, 1);
-  expect(cluster.status.state).toBe('waiting');
-  await cluster.scheduler.complete(oldNode.stop());
-  oldNode.formats = supportedFormatLevels;
-  await cluster.startAll();
-  await cluster.runUntil(() => cluster.status.state === 'ok');
-  await pay(cluster, 2);
-  expect([cluster.openTraces, cluster.unreadableMessages]).toEqual([[2], []]);
 });
 
 test.for(['restore', 'restore --until', 'recover'])('evaluation resumes from the state after %s', async (command) => {

@@ -6,7 +6,7 @@ import { asIndex } from '../../../src/raft/types.ts';
 import type { BlockEvent, EventFilter } from '../../../src/service/block-event.ts';
 import type { TraceStore } from '../../../src/service/trace-store.ts';
 import { deepTest } from '../../support/depth.ts';
-import { type ClusterNode, startReadyCluster, StoreCluster } from '../store-cluster.ts';
+import { type ClusterNode, startReadyCluster, type StoreCluster } from '../store-cluster.ts';
 
 const atMs = 1_767_225_600_000;
 const failing: DetectedChange = {
@@ -122,14 +122,6 @@ deepTest('does not republish a change on a node whose clock is a day ahead', asy
   await cluster.waitUntilCaughtUp();
   expect(await publishOnAllNodes(cluster, [failing])).toEqual([]);
   expect(await cluster.scheduler.complete(node.runningStore.changes.listPublished())).toEqual([failing]);
-});
-
-test('publishes nothing until all nodes support the entry format', async () => {
-  const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
-  for (const node of cluster.nodes) node.formats = { oldest: 1, newest: 2 };
-  await cluster.start(...cluster.nodes);
-  await cluster.waitUntilCaughtUp();
-  expect(await publishOnAllNodes(cluster, [failing])).toEqual([]);
 });
 
 test.each(['appended', 'applied'])('stops publishing changes that predate a deletion once it is %s', async (stage) => {

@@ -122,14 +122,3 @@ test('hides deleted traces after a restart without peers, before the deletion is
   expect((await cluster.read(node, 1, 'stale')).trace).toBeNull();
   expect((await cluster.read(node, 2, 'stale')).trace).not.toBeNull();
 });
-
-test('rejects a deletion immediately with upgrade advice while a member does not support deletions', async () => {
-  const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
-  cluster.nodes[2].formats = { oldest: 1, newest: 4 };
-  await cluster.start(...cluster.nodes);
-  await cluster.waitUntilCaughtUp();
-  for (const { runningStore } of cluster.nodes)
-    await expect(cluster.scheduler.complete(runningStore.deletions.deleteTraces(createCommand(1)))).rejects.toThrow(
-      'upgrade them first',
-    );
-});

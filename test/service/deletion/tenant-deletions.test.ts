@@ -5,6 +5,7 @@ import { getClusterEpoch } from '../../../src/store/epoch.ts';
 import { BackupPurger } from '../../../src/recovery/backup-purger.ts';
 import { dropHoldsOnDeletedTraces } from '../../../src/recovery/inherited-archive.ts';
 import { restoreBackup } from '../../../src/recovery/restore-backup.ts';
+import { readStoredHardState } from '../../../src/recovery/stored-state.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { allTime } from '../../../src/query/time/time-range.ts';
 import { minFormatLevelForTenants } from '../../../src/raft/format-level.ts';
@@ -20,7 +21,13 @@ import {
 import { encodeTombstoneRecord } from '../../../src/store/log/tombstone-record.ts';
 import { toHex } from '../../../src/store/record.ts';
 import { toTraceSet } from '../../../src/store/tombstone-set.ts';
-import { bootPlatform, createBackup, startSingleNode, toBackupFile } from '../../recovery/simulated-recovery.ts';
+import {
+  bootPlatform,
+  createBackup,
+  createOldBackup,
+  startSingleNode,
+  toBackupFile,
+} from '../../recovery/simulated-recovery.ts';
 import { simCodec } from '../../sim/platform/codec.ts';
 import { SimDiskState } from '../../sim/platform/disk-state.ts';
 import { decodeTestSpans, encodeTestExport, makeTraceId } from '../../store/export-fixtures.ts';
@@ -148,19 +155,15 @@ test('a running search discards a trace only if one of its tenants deletes it', 
   expect(results.map(({ isDeleted }) => isDeleted)).toEqual([true, false, true]);
 });
 
-test('below the format level for tenants, only the default tenant can delete, and a restore raises the level', async () => {
-  const cluster = await startCluster((node) => (node.formats = { oldest: 1, newest: minFormatLevelForTenants - 1 }));
-  const [node] = cluster.nodes;
-  await cluster.write(node, [1]);
-  const backup = await createBackup(cluster, node);
-  await expect(deleteTrace(cluster, node, 'a')).rejects.toMatchObject({ code: 'conflict' });
-  expect(await deleteTrace(cluster, node, 'default')).toBe(1);
+test("restoring an old backup with a tenant's deletion raises the format level", async () => {
+  const cluster = await startCluster();
+  const backup = await createOldBackup(cluster, cluster.nodes[0], minFormatLevelForTenants - 1);
   const disk = new SimDiskState(cluster.random.fork('restored'));
   const options = { files: [backup], node: asNodeId('n7'), until: null, deletions: createList('a') };
   await cluster.scheduler.complete(restoreBackup({ ...options, platform: bootPlatform(cluster, disk) }));
-  const oldNode = cluster.createJoiningNode('n7', disk);
-  oldNode.formats = node.formats;
-  await expect(cluster.start(oldNode)).rejects.toThrow(`level ${minFormatLevelForTenants}`);
+  expect(await cluster.scheduler.complete(readStoredHardState(bootPlatform(cluster, disk).disk))).toMatchObject({
+    formatLevel: minFormatLevelForTenants,
+  });
 });
 
 test.for(['a', 'default'])(

@@ -196,7 +196,7 @@ describe.each<[string, Partial<SearchPageRequest>]>([
   });
 });
 
-test('a token decodes to the same fields with and without its suffix, as older versions require', async () => {
+test('a token decodes to the same fields with and without its suffix', async () => {
   const cluster = await startCluster();
   const [n1] = cluster.nodes;
   const readToken = async (): Promise<string> =>

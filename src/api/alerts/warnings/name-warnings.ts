@@ -51,7 +51,7 @@ const isNumberPattern = (pattern: string): boolean =>
 const isTimeTest = (test: ValueTest): boolean =>
   test.kind === 'compare' ? test.value >= minTimestamp : 'text' in test && /^\d{4}-\d\d-\d\d/.test(test.text);
 
-/** In a search, these names fall back to a field. A rule keeps the meaning that they had in release 1.1.0. */
+/** In a search, these names fall back to a field. In a rule, they name only attributes. */
 export function listRuleNameWarnings(traces: TraceCondition, query: string): string[] {
   return [...new Set(listAttributeTests(traces).map(({ key }) => key))].flatMap((key) => {
     const column = resolveColumnAlias(key);

@@ -48,8 +48,7 @@ interface PendingSignIn {
   readonly nonce: string;
   /** The URL to return to after sign-in. */
   readonly to: string;
-  /** Absent if a node running version 0.6.0 started the sign-in. */
-  readonly state?: string;
+  readonly state: string;
 }
 
 export async function browserRoutes(server: FastifyInstance, options: SignInRoutesOptions): Promise<void> {
@@ -104,7 +103,7 @@ export async function browserRoutes(server: FastifyInstance, options: SignInRout
     const pendingSignIn = (await context.sealer
       .open('sign-in', readCookie(request.headers, name) ?? '', clock.nowMs())
       .catch(() => null)) as PendingSignIn | null;
-    if (pendingSignIn === null || (pendingSignIn.state ?? state) !== state)
+    if (pendingSignIn?.state !== state)
       return sendMessagePage(reply, {
         status: 400,
         title: 'Not signed in',

@@ -37,6 +37,6 @@ export const backupPurgeStatus = schemaFor<BackupPurgeStatus>()(
 );
 
 export const backupList = object({
-  isSupported: [boolean, 'False until all members run 1.1.0 or newer. Until then, reports are not recorded.'],
+  isSupported: [boolean, 'Always true.'],
   backups: [z.array(backupStatus), 'The backups, in the order of their reports.'],
 });

@@ -4,8 +4,7 @@
  * row.
  *
  * A file has both columns if any of its rows has a writer, or a tenant other than the default one. Otherwise it has
- * neither. Below format level 9, every row has the default tenant and no writer, so during a rolling upgrade old and
- * new nodes write identical files for the same range of log entries (rule J1 in docs/protocol.md).
+ * neither.
  */
 import { type FileMetaData, parquetMetadataAsync, parquetReadObjects } from 'hyparquet';
 import { defaultTenant } from '../../../common/tenants.ts';
