@@ -139,8 +139,9 @@ function* generateIndex(windowCount: number): Generator<KeyValueOperation, void,
     if (!hasSignatures) for (const { fingerprint } of postings) filter.add(fingerprint);
     const stats = { bytes: unpackedBytesPerSpan * spansPerWindow, timeMs: getTimeMs(last) };
     const window = new records.StoredWindow(number, { first, last, stats, filter, buckets });
+    window.rollupFormat = 2;
     const times = { near: { min: getTimeMs(first), max: stats.timeMs }, far: emptyTimeRange };
-    yield { type: 'put', key: records.windowKey(number), value: window.encode({ hasRollups: true, rollupFormat: 2 }) };
+    yield { type: 'put', key: records.windowKey(number), value: window.encode() };
     yield createPutRecord(records.timesKey(number), records.encodeTimes(times));
     yield createPutRecord(records.duplicatesKey(number), encodeDuplicateMarks([]));
     yield createPutRecord(records.bucketKey(number, 0), encodePostings(postings, first));

@@ -108,7 +108,7 @@ async function replayLog(
       for (const entry of await log.readRange(asIndex(traceIndex.applied + 1), batchEndIndex, limits.appendBytesMax)) {
         if (shouldCloseWindowBefore(entry)) await traceIndex.flush();
         metadata.apply(entry);
-        const block = readIndexedBlock(entry, { codec, summarizer, alwaysSummarize: true });
+        const block = readIndexedBlock(entry, { codec, summarizer });
         traceIndex.apply(entry.index, entry.hash, block, getEntryStats(entry));
       }
       await traceIndex.maybeFlush();

@@ -3,13 +3,12 @@
  * tested in test/system/early-build.test.ts.
  */
 import { expect, test } from 'vitest';
+import { unlimited } from '../../src/platform/semaphore.ts';
 import { createVoterConfiguration } from '../../src/raft/configuration.ts';
 import { asHash, asIndex, asReplicaId, emptyLog } from '../../src/raft/types.ts';
 import { computeFingerprint } from '../../src/store/blocks/fingerprint.ts';
 import { legacyTimesKey, addRecordChecksum, timesKey, windowKey } from '../../src/store/index/index-records.ts';
-import { RollupAccumulator } from '../../src/store/index/rollup-accumulator.ts';
 import { TraceIndex } from '../../src/store/index/trace-index.ts';
-import { WindowSummary } from '../../src/store/index/window-summary.ts';
 import { decodeBaseRecord } from '../../src/store/log/base-record.ts';
 import { HardStateFile, hardStateSlots } from '../../src/store/log/hard-state.ts';
 import { encodeJsonRecord, toDataView } from '../../src/store/record.ts';
@@ -77,7 +76,7 @@ test('reads a base record with the prerelease format number', () => {
   expect(() => decodeBaseRecord(encodeJsonRecord({ format: 3, ...base }))).toThrow('written by a newer version');
 });
 
-test('loads prerelease index windows with their sizes, and backfills their summaries across restarts', async () => {
+test('reads the postings of a prerelease index, to keep its expired traces through the rebuild', async () => {
   const machine = new SimulatedMachine(2);
   const { disk, executor, clock, codec } = machine.platform;
   const open = (): Promise<TraceIndex> =>
@@ -116,22 +115,15 @@ test('loads prerelease index windows with their sizes, and backfills their summa
       [legacyTimesKey(number), stats],
       [windowKey(number), window],
     ] as const;
-    // The legacy key stays unused, so that version 0.3 builds its own summaries after a downgrade.
-    expect(await machine.wait(store.get(legacyTimesKey(number)))).toBeUndefined();
     const batch = puts.map(([key, bytes]) => ({ type: 'put', key, value: addRecordChecksum(key, bytes) }) as const);
     await machine.wait(store.batch([...batch, { type: 'del', key: timesKey(number) }], { sync: true }));
   }
   await machine.wait(store.close());
 
-  for (let summarizedCount = 0; summarizedCount <= windows.length; summarizedCount += 1) {
-    const index = await open();
-    expect(index.corruption).toBeNull();
-    expect(index.windows).toEqual(windows);
-    for (const [i, trace] of traces.entries()) expect(await machine.wait(index.lookup(trace))).toEqual([i + 1]);
-    const next = index.updater.nextUnsummarizedWindow;
-    expect(next).toEqual(windows.at(-1 - summarizedCount) ?? null);
-    if (next !== null)
-      await machine.wait(index.updater.addSummary(next, new WindowSummary(), new RollupAccumulator().snapshot()()));
-    await machine.wait(index.close());
-  }
+  const index = await open();
+  expect(index.corruption).toContain('no summaries or rollups');
+  expect(index.windows).toEqual(windows);
+  await machine.wait(index.reset({ applied: asIndex(10), hash: asHash(position.hash) }));
+  for (const [i, trace] of traces.entries())
+    expect(await machine.wait(index.lookupWithDropped(trace, unlimited))).toEqual(i < 10 ? [i + 1] : []);
 });

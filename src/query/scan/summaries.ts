@@ -28,9 +28,7 @@ export async function readLabels(
  */
 export function createAttributeNameReader({
   visibility,
-}: ReadView):
-  | ((window: ViewWindow) => Promise<Pick<WindowSummary, 'names' | 'blocks' | 'isComplete'> | 'hidden' | null>)
-  | null {
+}: ReadView): ((window: ViewWindow) => Promise<Pick<WindowSummary, 'names' | 'blocks'> | 'hidden' | null>) | null {
   if (visibility.isRestricted) return null;
   return async (window) => {
     const summary = await window.summary();

@@ -8,7 +8,7 @@ import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import type { WindowSummary } from '../../store/index/window-summary.ts';
 import { toDataView } from '../../store/record.ts';
 import { decodeUtf8Range, decodeUtf8 } from '../filter/string-predicates.ts';
-import type { ReadView, RollupWindow } from '../read-view.ts';
+import type { ReadView } from '../read-view.ts';
 import { computeCompleteFromMs } from '../rollups/rollups.ts';
 import { sampleRecordAttributes } from '../records/record-sample.ts';
 import type { BlockSpans } from '../scan/sample.ts';
@@ -39,7 +39,7 @@ class AttributeNameCollector {
 
   /** Adds the names in the blocks that overlap `time`. */
   *addSummary(
-    { names, blocks, isComplete }: Pick<WindowSummary, 'names' | 'blocks' | 'isComplete'>,
+    { names, blocks }: Pick<WindowSummary, 'names' | 'blocks'>,
     time: TimeRangeNs,
     contents: 'spans' | 'records' = 'spans',
   ): Generator<void, void, void> {
@@ -49,7 +49,7 @@ class AttributeNameCollector {
       if (getStartUpperBound(block, time, contents) === null) continue;
       for (const [index, nameId] of block.names.entries())
         flagsByNameId.set(nameId, (flagsByNameId.get(nameId) ?? 0) | (block.nameFlags[index] as number));
-      if (isComplete && block.hasMoreNames) this.hasMore = true;
+      if (block.hasMoreNames) this.hasMore = true;
     }
     for (const [nameId, types] of flagsByNameId) this.add(names[nameId] as string, types & ~highCardinalityFlag);
   }
@@ -92,12 +92,10 @@ export async function listAttributeNames(
   };
   if (readAttributeNames === null) return sampleNames();
   let hasHiddenNames = false;
-  const incompleteWindows: RollupWindow[] = [];
   const skippedWindows = await visitListedWindows(view, time, async (window) => {
     const summary = await readAttributeNames(window);
     hasHiddenNames ||= summary === 'hidden';
     if (summary === null || summary === 'hidden') return;
-    if (!summary.isComplete) incompleteWindows.push(window);
     await view.executor.run(collector.addSummary(summary, time));
   });
   if (hasHiddenNames) return sampleNames();
@@ -110,7 +108,7 @@ export async function listAttributeNames(
   }
   return {
     attributes: collector.attributes,
-    summarisedFrom: computeCompleteFromMs([...incompleteWindows, ...skippedWindows]),
+    summarisedFrom: computeCompleteFromMs(skippedWindows),
     ...toMoreFlag(collector.hasMore),
   };
 }

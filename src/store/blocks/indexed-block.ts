@@ -2,6 +2,7 @@
 import type { Codec } from '../../platform/codec.ts';
 import type { Entry } from '../../raft/types.ts';
 import { BlockReader } from './block-reader.ts';
+import type { BlockRollups } from './block-rollups.ts';
 import type { BlockSummary } from './block-summary.ts';
 import type { Fingerprint } from './fingerprint.ts';
 import type { Summarizer } from './summarizer.ts';
@@ -9,8 +10,10 @@ import type { Summarizer } from './summarizer.ts';
 export interface IndexedBlock {
   /** The block's traces, possibly with duplicates. */
   readonly fingerprints: Iterable<Fingerprint>;
-  /** Null if the entry is not a block, or 'unknown' if computing the summary now would take too long. */
-  readonly summary: BlockSummary | 'unknown' | null;
+  /** Null if the entry is not a block. */
+  readonly summary: BlockSummary | null;
+  /** Replaces the rollups of the summary. Required if it has none. */
+  readonly rollups?: BlockRollups | null;
   /** The encoded list of exports (see `encodeExports`). Absent if the block lists no exports. */
   readonly exportList?: Uint8Array;
 }
@@ -20,24 +23,20 @@ export const nonBlockEntry: IndexedBlock = { fingerprints: [], summary: null };
 export interface IndexingOptions {
   readonly codec: Codec;
   readonly summarizer: Summarizer;
-  /**
-   * Computes a missing summary regardless of the cost. By default, a summary is computed only for a single-frame block,
-   * which takes 0.1 ms.
-   */
-  readonly alwaysSummarize?: boolean;
 }
 
-/** Extracts the index data from an entry. Large blocks written before version 0.3.0 have no stored summary. */
-export function readIndexedBlock(
-  entry: Entry,
-  { codec, summarizer, alwaysSummarize = false }: IndexingOptions,
-): IndexedBlock {
+/**
+ * Extracts the index data from an entry. It reads the spans only for a single-frame block, which takes 0.1 ms, and for
+ * a large block from before 0.4.0, which has no stored summary, or one without rollups.
+ */
+export function readIndexedBlock(entry: Entry, { codec, summarizer }: IndexingOptions): IndexedBlock {
   if (entry.kind !== 'block') return nonBlockEntry;
   const reader = new BlockReader(entry.payload, codec);
-  const shouldSummarize = alwaysSummarize || reader.hasSummary || reader.frameCount === 1;
+  const summary = reader.getSummary(summarizer, entry.timeMs);
   return {
     fingerprints: reader.fingerprints(),
-    summary: shouldSummarize ? reader.getSummary(summarizer, entry.timeMs) : 'unknown',
+    summary,
+    rollups: summary.format === 1 ? reader.summarize(summarizer, entry.timeMs).rollups : null,
     exportList: reader.exportList,
   };
 }

@@ -68,9 +68,8 @@ export const windowKey = (window: number): Uint8Array => encodeKey(window, recor
 /** The key of the window's ranges of span start times. `signaturesKey` has the same suffix, plus one byte. */
 export const timesKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 8);
 /**
- * The key under which Quorate 0.3 stores the span time ranges. That release needs span counts in its summaries, which
- * current summaries lack. The current time ranges use a different key, so that after a downgrade, Quorate 0.3 finds
- * none and rebuilds its summaries.
+ * The key under which Quorate 0.3 stored the time ranges. Releases up to 1.2.0 left them there when they added rollups
+ * to such a window, so an index of any age may depend on it.
  */
 export const legacyTimesKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 1);
 /** The key of the window's search summary, which excludes the blocks' Bloom filters. */
@@ -152,12 +151,13 @@ export class StoredWindow {
   readonly stats: EntryStats;
   /** The same range and stats as one object, which all callers of `TraceIndex.windows` share. */
   readonly info: EntryStats & Pick<WindowRange, 'first' | 'last'>;
-  /** The ranges of its span start times. Null until the window has been summarized. */
-  times: SpanTimes | null = null;
+  /** The ranges of its span start times. */
+  times: SpanTimes = { near: emptyTimeRange, far: emptyTimeRange };
   /**
-   * Whether the window's rollups are on disk. If so, a missing rollups record means corruption, never an empty window.
+   * False if the window lacks its summary or its rollups, as one from before 0.4.0 does. Only its postings are usable,
+   * and the index must be rebuilt.
    */
-  hasRollups = false;
+  isComplete = true;
   /**
    * The format of the window's rollups, and of the hourly rollup that is stored with it. Those records state their own
    * format; this field lets a node find the ones to convert without reading them.
@@ -218,11 +218,6 @@ export class StoredWindow {
     this.#bloomFilter = null;
   }
 
-  /** Whether the window has both its summary and its rollups, so that the backfill will not rewrite its record. */
-  get isComplete(): boolean {
-    return this.times !== null && this.hasRollups;
-  }
-
   /** Whether the bucket is not empty. */
   hasBucket(bucket: number): boolean {
     return ((this.#bucketBitmap[bucket >>> 3] as number) & (1 << (bucket & 7))) !== 0;
@@ -248,14 +243,14 @@ export class StoredWindow {
    *   checksum | format u8 | has rollups u8 | has rerouted spans u8 | rollup format minus one u8 | first u64 |
    *   last u64 | bytes u64 | time u64 | bucket bitmap | Bloom filter
    */
-  encode({ hasRollups, rollupFormat }: Pick<StoredWindow, 'hasRollups' | 'rollupFormat'> = this): Uint8Array {
+  encode(): Uint8Array {
     invariant(this.#bloomFilter !== null, 'the Bloom filter must be loaded to encode a window');
     const record = new Uint8Array(windowHeaderBytes + this.#bucketBitmap.length + this.#bloomFilter.bytes.length);
     const view = toDataView(record);
     view.setUint8(checksumBytes, formatVersion);
-    view.setUint8(hasRollupsOffset, Number(hasRollups));
+    view.setUint8(hasRollupsOffset, 1);
     view.setUint8(hasReroutedSpansOffset, Number(this.reroutedSpans.length > 0));
-    view.setUint8(rollupFormatOffset, rollupFormat - 1);
+    view.setUint8(rollupFormatOffset, this.rollupFormat - 1);
     setUint64(view, 8, this.first);
     setUint64(view, 16, this.last);
     setUint64(view, 24, this.stats.bytes);
@@ -267,8 +262,7 @@ export class StoredWindow {
   }
 
   /**
-   * Decodes the records at `windowKey`, `timesKey` and `legacyTimesKey`. The times are absent until the window is
-   * summarized. Throws `CorruptionError` or `UnsupportedFormatError`.
+   * Decodes the records at `windowKey`, `timesKey` and `legacyTimesKey`. Throws `CorruptionError` or `UnsupportedFormatError`.
    */
   static decode(number: number, record: Uint8Array, times?: Uint8Array, legacyTimes?: Uint8Array): StoredWindow {
     if (times === undefined && legacyTimes?.length === prereleaseStatsBytes)
@@ -288,12 +282,11 @@ export class StoredWindow {
       filter: new BloomFilter(record.slice(filterOffset)),
       buckets: record.slice(windowHeaderBytes, filterOffset),
     });
-    // Version 0.3 always wrote a zero here.
-    window.hasRollups = view.getUint8(hasRollupsOffset) === 1;
     window.rollupFormat = view.getUint8(rollupFormatOffset) === 0 ? 1 : 2;
     const [key, timesRecord] = times === undefined ? [legacyTimesKey(number), legacyTimes] : [timesKey(number), times];
     if (timesRecord !== undefined)
       window.times = decodeTimes(verifyRecord(key, timesRecord, `time range of ${location}`));
+    window.isComplete = timesRecord !== undefined && view.getUint8(hasRollupsOffset) === 1;
     return window;
   }
 }

@@ -166,10 +166,12 @@ export class IndexVerifier {
         differences.push(
           `recorded size and time (${stats.bytes} bytes, ${stats.timeMs}) do not match the log entries (${expected.bytes} bytes, ${expected.timeMs})`,
         );
-      if (rebuiltWindow.summary.isComplete)
-        differences.push(...(await this.#checkSummary(window, rebuiltWindow.summary)));
-      if (rebuiltWindow.blocksWithoutRollups.size === 0)
-        differences.push(...(await this.#checkRollups(window, rebuiltWindow.snapshotRollups()())));
+      // The next start rebuilds an index that has an incomplete window.
+      if (window.isComplete)
+        differences.push(
+          ...(await this.#checkSummary(window, rebuiltWindow.summary)),
+          ...(await this.#checkRollups(window, rebuiltWindow.snapshotRollups()())),
+        );
     }
     const location = `window ${window.number}`;
     for (const problem of differences.slice(0, maxFindingsPerWindow))
@@ -179,9 +181,7 @@ export class IndexVerifier {
   }
 
   /** Compares the window's rollups with those of its blocks. */
-  async #checkRollups({ number, hasRollups }: StoredWindow, expected: WindowRollups): Promise<string[]> {
-    // The rollups have not been backfilled yet.
-    if (!hasRollups) return [];
+  async #checkRollups({ number }: StoredWindow, expected: WindowRollups): Promise<string[]> {
     return this.#checkRecord(rollupsKey(number), 'rollup record', (record) =>
       digestRollups(WindowRollups.decode(record, this.#options.codec)) === digestRollups(expected)
         ? null
@@ -207,8 +207,6 @@ export class IndexVerifier {
   /** Compares the window's search summary and Bloom filters with those of its blocks. */
   async #checkSummary({ number, times }: StoredWindow, expected: WindowSummary): Promise<string[]> {
     const { codec } = this.#options;
-    // The summary has not been backfilled yet.
-    if (times === null) return [];
     const problems: string[] = [];
     const mismatchMessage = 'does not match the blocks, so searches may miss spans';
     const compare = async (

@@ -43,13 +43,12 @@ export class IndexWindow {
   #lastTimeMs = 0;
   readonly #summary = new WindowSummary();
   readonly #rollups = new RollupAccumulator();
-  readonly #blocksWithoutRollups = new Set<LogIndex>();
   readonly #reroutedSpans: ReroutedSpans[] = [];
   /** Summaries that have not been merged yet. Merging them in batches is faster than merging each on arrival. */
   #pendingSummaries: {
     readonly index: LogIndex;
-    readonly timeMs: number;
-    readonly summary: BlockSummary | 'unknown';
+    readonly summary: BlockSummary;
+    readonly rollups: BlockRollups | null;
   }[] = [];
   readonly #traces = new FingerprintTable();
   // Per trace: the first and last node of its linked list of entry references, stored plus one so that zero means
@@ -96,11 +95,6 @@ export class IndexWindow {
     return this.#summary;
   }
 
-  /** Blocks that are missing from the window's rollups, because an earlier version wrote them without rollups. */
-  get blocksWithoutRollups(): ReadonlySet<LogIndex> {
-    return this.#blocksWithoutRollups;
-  }
-
   get reroutedSpans(): readonly ReroutedSpans[] {
     return this.#reroutedSpans;
   }
@@ -111,30 +105,26 @@ export class IndexWindow {
     return this.#rollups.snapshot();
   }
 
-  /** Adds backfilled rollups. Does nothing unless the block is in `blocksWithoutRollups`. */
-  addRollups(index: LogIndex, rollups: BlockRollups): void {
-    if (this.#blocksWithoutRollups.delete(index)) this.#rollups.add(rollups);
-  }
-
   #mergePendingSummaries(): void {
-    for (const { index, timeMs, summary } of this.#pendingSummaries) {
-      if (summary === 'unknown') this.#summary.addUnknownBlock(index, timeMs);
-      else this.#summary.add(index, summary);
-      if (summary !== 'unknown' && summary.rollups !== null) this.#rollups.add(summary.rollups);
+    for (const { index, summary, rollups } of this.#pendingSummaries) {
+      const blockRollups = rollups ?? summary.rollups;
+      invariant(blockRollups !== null, 'an indexed block must have rollups');
+      this.#summary.add(index, summary);
+      this.#rollups.add(blockRollups);
     }
     this.#pendingSummaries = [];
   }
 
   /** Adds the entry after `last`. */
-  add(index: LogIndex, hash: EntryHash, { fingerprints, summary, exportList }: IndexedBlock, stats: EntryStats): void {
+  add(index: LogIndex, hash: EntryHash, block: IndexedBlock, stats: EntryStats): void {
+    const { fingerprints, summary, rollups = null, exportList } = block;
     invariant(index === this.#lastIndex + 1, `entry ${index} does not follow entry ${this.#lastIndex} in the index`);
     if (index === this.first) this.#firstTimeMs = stats.timeMs;
     this.#bytes += stats.bytes;
     this.#lastTimeMs = stats.timeMs;
     this.#lastIndex = index;
     this.#lastHash = hash;
-    if (summary !== null) this.#pendingSummaries.push({ index, timeMs: stats.timeMs, summary });
-    if (summary === 'unknown' || summary?.format === 1) this.#blocksWithoutRollups.add(index);
+    if (summary !== null) this.#pendingSummaries.push({ index, summary, rollups });
     if (this.#pendingSummaries.length >= mergeBatchSize) this.#mergePendingSummaries();
     const spanCount = exportList === undefined ? 0 : countReroutedSpans(exportList);
     if (spanCount > 0) this.#reroutedSpans.push({ block: index, spanCount });

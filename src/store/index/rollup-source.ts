@@ -1,5 +1,5 @@
 /**
- * Obtains rollups from the blocks in the log, and computes them for blocks that older versions wrote without rollups.
+ * Obtains rollups from the blocks in the log, and computes them for blocks that store none.
  */
 import { limits } from '../../common/limits.ts';
 import type { Executor } from '../../platform/executor.ts';

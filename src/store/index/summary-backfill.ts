@@ -1,13 +1,7 @@
 /**
- * Computes missing index data in the background. It first backfills summaries and rollups for blocks written by earlier
- * versions, newest first: blocks in memory, then windows on disk. It then builds hourly rollups (hourly-rollups.ts),
- * writes trace signatures for old windows (trace-signatures.ts), and converts rollups to the current format. Finally, it
- * loads the series totals (series-totals.ts), so that no list of services or operations has to read the disk.
- *
- * - Blocks from version 0.2 have no summary (rule S2 in docs/protocol.md). Searches find their spans immediately, but
- *   must open every such block.
- * - Blocks from version 0.3 have no rollups. Until their window is backfilled, statistics omit their spans and report
- *   the time from which they are complete.
+ * Computes derived index data in the background. It builds hourly rollups (hourly-rollups.ts), writes trace signatures
+ * for old windows (trace-signatures.ts), and converts rollups to the current format. Finally, it loads the series totals
+ * (series-totals.ts), so that no list of services or operations has to read the disk.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { QuorateError } from '../../common/errors.ts';
@@ -17,23 +11,15 @@ import { BackgroundJob } from '../../platform/background-job.ts';
 import { unlimited } from '../../platform/semaphore.ts';
 import { Sleeper } from '../../platform/timers.ts';
 import type { Platform } from '../../platform/platform.ts';
-import { asIndex, type LogIndex } from '../../raft/types.ts';
-import { Summarizer } from '../blocks/summarizer.ts';
-import type { BlockLog } from '../log/block-log.ts';
-import { loadBlockAggregates } from './rollup-source.ts';
-import { RollupAccumulator } from './rollup-accumulator.ts';
+import type { LogIndex } from '../../raft/types.ts';
 import type { StoredWindow } from './index-records.ts';
 import type { SearchableWindow } from './searchable-window.ts';
 import type { TraceIndex } from './trace-index.ts';
-import type { WindowInfo } from './window-list.ts';
 import type { RollupFormat } from './window-rollups.ts';
-import { WindowSummary } from './window-summary.ts';
 
 export interface SummaryBackfillOptions {
-  readonly platform: Pick<Platform, 'clock' | 'codec' | 'executor'>;
+  readonly platform: Pick<Platform, 'clock'>;
   readonly index: Pick<TraceIndex, 'flushed' | 'updater'>;
-  /** A read of a corrupt entry waits for its repair. */
-  readonly entries: Pick<BlockLog, 'readRange'>;
   /** Returns the log's base index. All entries through that index have expired. */
   readonly getBaseIndex: () => LogIndex;
   /** Returns the windows as a query sees them, oldest first, or none during a rebuild. */
@@ -54,7 +40,6 @@ export class SummaryBackfill {
   readonly job: BackgroundJob;
   readonly #options: SummaryBackfillOptions;
   readonly #sleeper: Sleeper;
-  readonly #summarizer = new Summarizer();
   /**
    * The most recent state in which there was no work. Only a flush, an expiry, a purge or a new rollup format creates
    * work for windows on disk, so remembering it avoids rescanning thousands of windows.
@@ -67,8 +52,7 @@ export class SummaryBackfill {
       name: 'summary-backfill',
       clock: options.platform.clock,
       logger: options.logger,
-      failureMessage:
-        'failed to backfill search summaries; search results are unaffected and the backfill will be retried',
+      failureMessage: 'failed to backfill the index; query results are unaffected and the backfill will be retried',
       cooldownMs: limits.summaryRetryMs,
       onError: () => this.requestScan(),
       onStop: () => this.#sleeper.wake(),
@@ -78,9 +62,8 @@ export class SummaryBackfill {
 
   /** Starts the backfill if there is work. Safe to call at any time. */
   wake(): void {
-    const { index } = this.#options;
     if (this.job.isStopped || this.job.isRunning) return;
-    if (isDeepStrictEqual(this.#state, this.#idleState) && index.updater.nextBlockWithoutRollups === null) return;
+    if (isDeepStrictEqual(this.#state, this.#idleState)) return;
     this.job.poll(() => this.#run());
   }
 
@@ -97,13 +80,9 @@ export class SummaryBackfill {
   async #run(): Promise<void> {
     const { index } = this.#options;
     while (!this.job.isStopped) {
-      const block = index.updater.nextBlockWithoutRollups;
-      const window = index.updater.nextUnsummarizedWindow;
       const hour = index.updater.nextHourToRollUp;
       const signatureGroup = index.updater.nextSignatureGroup;
-      if (block !== null) await this.#backfillBlock(block);
-      else if (window !== null) await this.#summarizeWindow(window);
-      else if (hour !== null) await index.updater.rollUpHour(hour);
+      if (hour !== null) await index.updater.rollUpHour(hour);
       else if (signatureGroup !== null) await index.updater.writeSignatures(signatureGroup);
       else {
         const outdatedWindows = index.updater.listWindowsToConvert();
@@ -143,32 +122,5 @@ export class SummaryBackfill {
       // The index is being rebuilt, and the flushes of the rebuild start another run.
       if (!(error instanceof QuorateError) || error.code !== 'not-ready') throw error;
     }
-  }
-
-  /** Computes the rollups of a block whose window is in memory. */
-  async #backfillBlock(block: LogIndex): Promise<void> {
-    const { entries, platform, index } = this.#options;
-    const [entry] = await entries.readRange(block, block, 1);
-    if (entry === undefined) return;
-    const { rollups } = await loadBlockAggregates(entry, this.#summarizer, platform);
-    index.updater.addRollups(block, rollups);
-    await this.#sleeper.sleep(limits.summaryPauseMs);
-  }
-
-  async #summarizeWindow(window: WindowInfo): Promise<void> {
-    const { entries, platform, getBaseIndex, index } = this.#options;
-    const summary = new WindowSummary();
-    const accumulator = new RollupAccumulator();
-    for (let entryIndex = window.first; entryIndex <= window.last; entryIndex = asIndex(entryIndex + 1)) {
-      if (this.job.isStopped) return;
-      if (entryIndex <= getBaseIndex()) continue;
-      const [entry] = await entries.readRange(entryIndex, entryIndex, 1);
-      if (entry?.kind !== 'block') continue;
-      const aggregates = await loadBlockAggregates(entry, this.#summarizer, platform);
-      summary.add(entryIndex, aggregates.summary);
-      accumulator.add(aggregates.rollups);
-      await this.#sleeper.sleep(limits.summaryPauseMs);
-    }
-    await index.updater.addSummary(window, summary, accumulator.snapshot()());
   }
 }

@@ -300,7 +300,6 @@ export class TraceIndexer {
         ...window,
         rollups: isFullyIncluded ? window.rollups : readPartialRollups,
         totals: isFullyIncluded ? window.totals : async () => (await readPartialRollups())?.totals ?? null,
-        hasAllRollups: window.hasAllRollups || !isFullyIncluded,
         hour,
       };
     });

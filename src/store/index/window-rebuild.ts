@@ -49,8 +49,7 @@ export async function rebuildWindow(
     if (entry.kind === 'block') {
       const { summary, rollups } = await loadBlockAggregates(entry, summarizer, platform);
       const fingerprints = new BlockReader(entry.payload, platform.codec).fingerprints();
-      rebuiltWindow.add(index, entry.hash, { fingerprints, summary }, getEntryStats(entry));
-      rebuiltWindow.addRollups(index, rollups);
+      rebuiltWindow.add(index, entry.hash, { fingerprints, summary, rollups }, getEntryStats(entry));
     } else rebuiltWindow.add(index, entry.hash, nonBlockEntry, getEntryStats(entry));
     await platform.executor.nextTurn();
   }

@@ -49,26 +49,17 @@ class Searcher {
   readonly #machine: SimulatedMachine;
   readonly #log: RandomLog;
   readonly #random: SeededRandom;
-  readonly #isLegacy: boolean;
   readonly #summarizer = new Summarizer();
   #index: TraceIndex;
 
-  private constructor(
-    machine: SimulatedMachine,
-    log: RandomLog,
-    random: SeededRandom,
-    isLegacy: boolean,
-    index: TraceIndex,
-  ) {
+  private constructor(machine: SimulatedMachine, log: RandomLog, random: SeededRandom, index: TraceIndex) {
     this.#machine = machine;
     this.#log = log;
     this.#random = random;
-    this.#isLegacy = isLegacy;
     this.#index = index;
   }
 
-  /** If `isLegacy` is set, some blocks have no summary, as if an older version had written them. */
-  static async start(log: RandomLog, random: SeededRandom, isLegacy: boolean): Promise<Searcher> {
+  static async start(log: RandomLog, random: SeededRandom): Promise<Searcher> {
     const machine = new SimulatedMachine(random.uint32());
     const { disk, executor, clock, codec } = machine.platform;
     const index = await machine.wait(
@@ -83,7 +74,7 @@ class Searcher {
         windowTraces: 1 + random.below(30),
       }),
     );
-    return new Searcher(machine, log, random, isLegacy, index);
+    return new Searcher(machine, log, random, index);
   }
 
   get applied(): LogIndex {
@@ -96,13 +87,7 @@ class Searcher {
       const entry = this.#log.entries[this.applied];
       if (entry === undefined) return;
       const block = readIndexedBlock(entry, { codec, summarizer: this.#summarizer });
-      const lacksSummary = this.#isLegacy && entry.kind === 'block' && this.#random.below(6) === 0;
-      this.#index.apply(
-        entry.index,
-        entry.hash,
-        lacksSummary ? { ...block, summary: 'unknown' } : block,
-        getEntryStats(entry),
-      );
+      this.#index.apply(entry.index, entry.hash, block, getEntryStats(entry));
     }
   }
 
@@ -252,9 +237,8 @@ test('returns the same traces in the same order as a full scan, with pages from 
   await fc.assert(
     fc.property(fc.nat(), async (seed) => {
       const random = new SeededRandom(seed);
-      const isLegacy = random.below(3) === 0;
-      const log = new RandomLog(random, { entryCount: 2 + random.below(20), includesEdgeCases: !isLegacy });
-      const searchers = [await Searcher.start(log, random, isLegacy), await Searcher.start(log, random, isLegacy)];
+      const log = new RandomLog(random, { entryCount: 2 + random.below(20), includesEdgeCases: random.below(3) !== 0 });
+      const searchers = [await Searcher.start(log, random), await Searcher.start(log, random)];
       for (let round = 0; round < 4; round += 1) {
         for (const searcher of searchers) searcher.applyTo(random.below(log.entries.length + 1));
         const upTo = asIndex(Math.max(...searchers.map(({ applied }) => applied)));

@@ -1,11 +1,20 @@
 /** The per-minute span counts in a node's index must always match a full scan of the exports. */
 import { describe, expect, test } from 'vitest';
 import { asIndex } from '../../../src/raft/types.ts';
+import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import type { Fingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import { readIndexedBlock } from '../../../src/store/blocks/indexed-block.ts';
 import { Summarizer } from '../../../src/store/blocks/summarizer.ts';
 import { IndexVerifier } from '../../../src/store/index/index-verifier.ts';
-import { verifyRecord, rollupsKey, addRecordChecksum, summaryKey } from '../../../src/store/index/index-records.ts';
+import {
+  verifyRecord,
+  rollupsKey,
+  addRecordChecksum,
+  legacyTimesKey,
+  summaryKey,
+  timesKey,
+  windowKey,
+} from '../../../src/store/index/index-records.ts';
 import type { RollupFormat } from '../../../src/store/index/window-rollups.ts';
 import { decodeCompressed, encodeCompressed, getUint32, setUint32 } from '../../../src/store/record.ts';
 import type { Codec } from '../../../src/platform/codec.ts';
@@ -89,7 +98,6 @@ describe('cases that catch planted bugs', () => {
       void node.indexer.maybeFlush();
       await node.machine.runEvents(events);
       await node.crash();
-      expect(node.indexer.getSearchableWindowsAfter(node.base).every(({ hasAllRollups }) => hasAllRollups)).toBe(true);
       expect(await node.readCounts()).toEqual(node.expectedCounts);
     }
   });
@@ -140,33 +148,71 @@ describe('cases that catch planted bugs', () => {
   });
 });
 
-describe('blocks written by version 0.3', () => {
-  const legacyFormat = { format: 1 } as const;
-
-  /** Runs until the backfill has computed all missing rollups. */
-  async function waitForBackfill(node: IndexedNode): Promise<void> {
-    const { scheduler } = node.machine;
-    for (let attempt = 0; attempt < 100; attempt += 1) {
-      if (node.indexer.getSearchableWindowsAfter(node.base).every(({ hasAllRollups }) => hasAllRollups)) return;
-      void node.indexer.maybeFlush();
-      await scheduler.run({ untilMs: scheduler.nowMs + 100, afterEvent: () => false });
-    }
-    throw new Error('the backfill did not finish');
+describe('data of version 0.3', () => {
+  /** Returns a node with ten flushed blocks whose summaries have no rollups. */
+  async function startWithOldBlocks(): Promise<IndexedNode> {
+    const node = await startNode(8, 0);
+    for (let i = 0; i < 10; i += 1) await node.append(undefined, { format: 1 });
+    return node;
   }
 
-  test('get their rollups in the background, both in memory and in flushed windows', async () => {
-    const node = await startNode(8, 0);
-    for (let i = 0; i < 10; i += 1) await node.append(undefined, legacyFormat);
-    const [first] = node.indexer.getSearchableWindowsAfter(node.base);
-    expect([first?.hasAllRollups, await first?.rollups(unlimited)]).toEqual([false, null]);
+  /** Moves the time ranges of window 0 to the key that 0.3 used. */
+  const moveTimes = (node: IndexedNode): Promise<void> =>
+    node.withStoppedIndex(async (store) => {
+      const times = verifyRecord(timesKey(0), await store.get(timesKey(0)), 'times');
+      const value = addRecordChecksum(legacyTimesKey(0), times);
+      await store.batch(
+        [
+          { type: 'put', key: legacyTimesKey(0), value },
+          { type: 'del', key: timesKey(0) },
+        ],
+        { sync: true },
+      );
+    });
+
+  test('a block is counted as soon as it is applied', async () => {
+    const node = await startWithOldBlocks();
+    expect(await node.readCounts()).toEqual(node.expectedCounts);
     await flush(node);
     await node.crash();
-    for (let i = 0; i < 3; i += 1) await node.append(undefined, legacyFormat);
-    await waitForBackfill(node);
     expect(await node.readCounts()).toEqual(node.expectedCounts);
-    await node.crash();
-    await waitForBackfill(node);
-    expect(await node.readCounts()).toEqual(node.expectedCounts);
+    expect(await verifyIndex(node)).toEqual([]);
+  });
+
+  test('an index that a later release completed is kept', async () => {
+    const node = await startWithOldBlocks();
+    await moveTimes(node);
+    expect(node.indexer.flushedIndex).toBe(10);
+    expect(await verifyIndex(node)).toEqual([]);
+  });
+
+  test('an index without rollups is rebuilt, and still knows which traces have expired', async () => {
+    const node = await startWithOldBlocks();
+    const [trace] = new BlockReader(
+      (await node.machine.wait(node.log.read(asIndex(2)))).payload,
+      node.machine.platform.codec,
+    ).fingerprints();
+    await node.trimTo(4);
+    await node.withStoppedIndex(async (store) => {
+      for (let number = 0; (await store.get(windowKey(number))) !== undefined; number += 1) {
+        const key = windowKey(number);
+        // The second byte is the flag for rollups.
+        const record = verifyRecord(key, await store.get(key), 'window').with(1, 0);
+        await store.batch(
+          [
+            { type: 'put', key, value: addRecordChecksum(key, record) },
+            { type: 'del', key: rollupsKey(number) },
+          ],
+          { sync: true },
+        );
+      }
+    });
+    for (const isRestarted of [false, true]) {
+      expect([node.indexer.first, node.indexer.lacksMarkers], `restarted: ${isRestarted}`).toEqual([5, false]);
+      expect(await node.readCounts()).toEqual(node.expectedCounts);
+      expect(await node.machine.wait(node.indexer.lookupWithDropped(trace ?? expect.fail('no trace')))).toContain(2);
+      await node.withStoppedIndex(async () => undefined);
+    }
   });
 });
 
@@ -200,7 +246,7 @@ function verifyIndex(node: IndexedNode): Promise<string[]> {
     const summarizer = new Summarizer();
     for (let index = asIndex(1); index <= node.log.last.index; index = asIndex(index + 1)) {
       const entry = await node.log.read(index);
-      await verifier?.addEntry(index, entry, readIndexedBlock(entry, { codec, summarizer, alwaysSummarize: true }));
+      await verifier?.addEntry(index, entry, readIndexedBlock(entry, { codec, summarizer }));
     }
     return findings;
   });

@@ -1,4 +1,4 @@
-/** Scheduling of the background scan for index windows that lack summaries, rollups or trace signatures. */
+/** Scheduling of the background scan for index windows that lack hourly rollups or trace signatures. */
 import { expect, test } from 'vitest';
 import { asIndex, zeroHash } from '../../../src/raft/types.ts';
 import { SummaryBackfill, type SummaryBackfillOptions } from '../../../src/store/index/summary-backfill.ts';
@@ -9,8 +9,6 @@ test('scans the windows after a flush, not on every wakeup', async () => {
   let flushed = { applied: asIndex(1), hash: zeroHash };
   let hours: object[] = [];
   const updater = {
-    nextBlockWithoutRollups: null,
-    nextUnsummarizedWindow: null,
     nextSignatureGroup: null,
     listWindowsToConvert: () => [],
     get nextHourToRollUp() {

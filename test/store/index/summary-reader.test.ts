@@ -2,10 +2,15 @@
 import { expect, test } from 'vitest';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { asIndex } from '../../../src/raft/types.ts';
+import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
+import { Summarizer } from '../../../src/store/blocks/summarizer.ts';
 import { addRecordChecksum, summaryKey, parseWindowNumber } from '../../../src/store/index/index-records.ts';
 import { SummaryReader } from '../../../src/store/index/summary-reader.ts';
 import { WindowSummary } from '../../../src/store/index/window-summary.ts';
 import { unlimited } from '../../../src/platform/semaphore.ts';
+import { buildBlock } from '../../archive/process/block-fixtures.ts';
+import { createSmallExport } from '../../support/otlp-workload.ts';
+import { SeededRandom } from '../../support/seeded-random.ts';
 
 /** Creates a reader whose first `failures` disk reads fail. */
 function createFailingReader({ failures }: { readonly failures: number }): {
@@ -76,7 +81,8 @@ test('concurrent requests share one read, even if the summary is not cached', as
 
 test('ignores the trailing counts of a summary written by version 0.3', () => {
   const summary = new WindowSummary();
-  summary.addUnknownBlock(asIndex(7), 1_000);
+  const payload = buildBlock(createSmallExport(new SeededRandom(1), { spans: 1 }).body);
+  summary.add(asIndex(7), new BlockReader(payload, realCodec).getSummary(new Summarizer(), 1_000));
   const columns = summary.encodeColumns();
   // One row: minute 5, series 0, and a single count of 9 spans in bucket 3.
   const legacyColumns = Buffer.concat([columns.subarray(0, -1), Buffer.from([1, 5, 0, 3, 1, 9])]);

@@ -325,7 +325,7 @@ describe('corrupt trace index', () => {
   const isRequiredKey = (key: Uint8Array, newest: Uint8Array | undefined): boolean =>
     key.length !== 5 || key[4] !== 2 || Buffer.compare(key, newest ?? key) === 0;
 
-  /** Only searches read summaries. A window without its span times is treated as not yet summarized. */
+  /** Only searches read summaries. The span times are loaded at startup. */
   const isSummaryKey = (key: Uint8Array): boolean => key.length > 5 && key[4] === 0;
   const isSpanTimesKey = (key: Uint8Array): boolean => key.length === 6 && key[4] === 0 && key[5] === 8;
 
@@ -363,7 +363,9 @@ describe('corrupt trace index', () => {
       const store = await machine.wait(openRawStore(machine));
       await machine.wait(store.batch([{ type: 'del', key }], { sync: true }));
       const { index, errors } = await reopen(machine);
-      expect(index.corruption !== null || errors > 0).toBe(isRequiredKey(key, keys.at(-1)) && !isSummaryKey(key));
+      expect(index.corruption !== null || errors > 0).toBe(
+        isRequiredKey(key, keys.at(-1)) && (!isSummaryKey(key) || isSpanTimesKey(key)),
+      );
     }
   });
 

@@ -145,26 +145,6 @@ function pauseBackgroundWrites({ machine }: IndexedNode): { isWriting: Promise<v
   return { isWriting: isWriting.promise, resume: mayWrite.resolve };
 }
 
-test('a backfill whose write was already in progress does not restore the counts of purged spans', async () => {
-  const node = new PurgingNode();
-  const { machine } = node;
-  await node.start();
-  // The block stores a summary in format 1, so the shutdown flushes its window without rollups.
-  await node.append([createSmallExport(node.random, { spans: 30 }).body], { format: 1 });
-  await machine.wait(node.indexer.close());
-  machine.crash('process');
-  const { isWriting, resume } = pauseBackgroundWrites(node);
-  await node.start();
-  void node.indexer.maybeFlush();
-  await machine.wait(isWriting);
-  const purge = node.purge(1);
-  await node.runBackgroundWork();
-  resume();
-  await machine.wait(purge);
-  await node.runBackgroundWork();
-  expect(await node.readCounts()).toEqual({});
-});
-
 test('a purge during the write of signatures does not mix the windows of two groups', async () => {
   const node = new PurgingNode(1, 1_000, { windowBytes: 1, flushWindows: 128, maxFilterBytes: 0 });
   node.entryIntervalMs = 1;
