@@ -155,7 +155,7 @@ async function runWorker(
 
 /**
  * Returns the marks that too few seeds reached. With fewer than 100 seeds, the sample is too small to judge. A seed
- * that switches modes never starts with old binaries, so `modes` rules out a format upgrade.
+ * that switches modes performs no rolling upgrade, so `modes` rules out that mark.
  */
 export function findRareMarks(
   { seeds, marks }: Pick<CampaignTotals, 'seeds' | 'marks'>,

@@ -1,17 +1,8 @@
 /** A log entry as the checkers see it on a simulated disk, whether or not it is packed. */
-import {
-  minFormatLevelForLogRecords,
-  minFormatLevelForRollups,
-  minFormatLevelForTenants,
-  getRequiredFormatLevel,
-} from '../../src/raft/format-level.ts';
+import { getRequiredFormatLevel } from '../../src/raft/format-level.ts';
 import type { Configuration, Entry, EntryKind, LogIndex } from '../../src/raft/types.ts';
-import { BlockReader } from '../../src/store/blocks/block-reader.ts';
 import { decodeConfiguration } from '../../src/store/log/configuration-record.ts';
 import { decodeEntry, hashPayload } from '../../src/store/log/entry.ts';
-import { containsRecords } from './log-records.ts';
-import { simCodec } from './platform/codec.ts';
-import { containsProvenance } from './tenants.ts';
 
 export interface EntryOnDisk {
   readonly index: LogIndex;
@@ -33,17 +24,6 @@ export interface EntryOnDisk {
   readonly previousConfiguration: LogIndex | null;
 }
 
-/**
- * Derives the format level of a block from its contents. The level that introduced rollups also introduced the export
- * list, which is easier to detect.
- */
-function getFormatLevel(entry: Pick<Entry, 'kind' | 'payload'>): number {
-  if (entry.kind === 'block' && containsProvenance(entry.payload)) return minFormatLevelForTenants;
-  if (entry.kind === 'block' && containsRecords(entry.payload)) return minFormatLevelForLogRecords;
-  const listsExports = entry.kind === 'block' && new BlockReader(entry.payload, simCodec).exportList.length > 0;
-  return listsExports ? minFormatLevelForRollups : getRequiredFormatLevel(entry);
-}
-
 /** Returns null if the record is corrupt. */
 export function tryDecodeEntry(index: LogIndex, record: Uint8Array): EntryOnDisk | null {
   try {
@@ -52,7 +32,6 @@ export function tryDecodeEntry(index: LogIndex, record: Uint8Array): EntryOnDisk
     if (isRewritten && hashPayload(payload) !== rewritten.payloadHash) return null;
     const logged = kind === 'configuration' ? decodeConfiguration(payload) : null;
     const { configuration = null, previous: previousConfiguration = null } = logged ?? {};
-    const [formatLevel, bytes] = [getFormatLevel({ kind, payload }), record.length];
     return {
       index,
       hash,
@@ -61,9 +40,9 @@ export function tryDecodeEntry(index: LogIndex, record: Uint8Array): EntryOnDisk
       kind,
       payload,
       isRewritten,
-      formatLevel,
+      formatLevel: getRequiredFormatLevel({ kind, payload }),
       record,
-      bytes,
+      bytes: record.length,
       configuration,
       previousConfiguration,
     };

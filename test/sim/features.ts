@@ -2,11 +2,13 @@
 
 export const features = [
   'archive',
+  'barrier',
   'deletions',
   'long-queries',
   'pack-transfer',
   'policy',
   'records',
+  'rolling-upgrade',
   'slow-links',
   'tenants',
 ] as const;

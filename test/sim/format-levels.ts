@@ -1,38 +1,50 @@
 /**
- * Checks the invariants of a rolling upgrade to a binary that reads a newer format level (rule B4 in docs/protocol.md;
- * invariants U1, U3 and U4 in invariants.ts). It observes only which binary each machine runs, what is on its disk, and
- * which messages reach it.
+ * Checks the invariants of an upgrade to a binary that reads a newer format level (rules B4 and B5 in docs/protocol.md;
+ * invariants U1, U3, U4 and U6 in invariants.ts). It observes only which binary each machine runs, what is on its disk,
+ * and which messages reach it.
  */
-import {
-  type FormatRange,
-  minFormatLevelForLogRecords,
-  minFormatLevelForTenants,
-  supportedFormatLevels,
-} from '../../src/raft/format-level.ts';
+import { type FormatRange, minWritableFormatLevel, supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { canReadMessage, type PeerMessage } from '../../src/replication/transport/transport.ts';
 import type { EntryOnDisk } from './entry-on-disk.ts';
+import type { FeatureOverrides } from './features.ts';
 import type { SimRandom } from './platform/random.ts';
 import type { SimNode } from './sim-node.ts';
 import { assertInvariant } from './invariant-checker.ts';
 
-const oldestSimulatedLevel = 2;
+export interface Upgrade {
+  /** A `rolling` upgrade replaces one node at a time. A `restart` stops all of them, and passes the barrier. */
+  readonly kind: 'rolling' | 'restart';
+  /** The levels that the old binary reads. */
+  readonly formats: FormatRange;
+}
 
 /**
- * Draws the format levels of the binary from which a cluster is upgraded. About half of the clusters start one level
- * behind, and the others skip releases. Level 8 adds only log records, and level 9 only tenants, so a run without that
- * feature never starts at the level just below it.
+ * The old binary is this code with a lower level, and the workload needs tenants. Level 10 predates the safety policy,
+ * and level 15 does not. The fixtures in test/releases cover the data of real releases.
  */
-export function drawOldFormats(
-  random: SimRandom,
-  { hasRecords, hasTenants }: { readonly hasRecords: boolean; readonly hasTenants: boolean },
-): FormatRange {
-  const { oldest, newest } = supportedFormatLevels;
-  const levels = Array.from({ length: newest - oldestSimulatedLevel }, (_, index) => newest - 1 - index).filter(
-    (level) =>
-      (hasRecords || level + 1 !== minFormatLevelForLogRecords) &&
-      (hasTenants || level + 1 !== minFormatLevelForTenants),
+const oldLevels = [10, minWritableFormatLevel - 1];
+
+/** Fraction of seeds that restart all nodes from an old level, and of the others that perform a rolling upgrade. */
+const restartShare = 0.12;
+const rollingShare = 0.15;
+
+/** Returns null if the nodes start with the current binary. */
+export function drawUpgrade(random: SimRandom, features: FeatureOverrides, hasForcedModes: boolean): Upgrade | null {
+  const { oldest } = supportedFormatLevels;
+  if (features.barrier ?? random.fork('barrier').chance(restartShare))
+    return { kind: 'restart', formats: { oldest, newest: random.fork('release').pick(oldLevels) } };
+  if (features['rolling-upgrade'] ?? (!hasForcedModes && random.fork('upgrade').chance(rollingShare)))
+    return { kind: 'rolling', formats: { oldest, newest: minWritableFormatLevel } };
+  return null;
+}
+
+/** Checks an entry that an upgraded leader has appended. `committedLevel` is the highest that any node has reported. */
+export function checkBarrier({ index, kind, payload }: EntryOnDisk, committedLevel: number): void {
+  const isAllowed = kind === 'configuration' || kind === 'format-level' || (kind === 'noop' && payload.length === 0);
+  assertInvariant(
+    isAllowed || committedLevel >= minWritableFormatLevel,
+    () => `U6: entry ${index} (${kind}) was appended at format level ${committedLevel}`,
   );
-  return { oldest, newest: random.pick(random.chance(0.4) ? levels.slice(0, 1) : levels) };
 }
 
 /** Checks an entry that has become durable on `node`. */

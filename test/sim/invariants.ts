@@ -53,6 +53,7 @@ export const invariants = {
   U3: 'Before a node writes anything of a newer level to its disk, its hard state records that level. A binary that cannot read the level does not open the log, and changes nothing.',
   U4: "No disk holds an entry that its node's binary cannot read, and no node is sent a message that its binary cannot read.",
   U5: 'A node that cannot read the format level of a cluster is rejected with an error message that names the required version.',
+  U6: 'Below format level 16, a leader appends only empty entries, configurations and the raise of the level, and no node writes a pack (rule B5).',
 
   // Leadership transfer
   T1: "A leader tells a replica to campaign only when that replica has the leader's whole log on disk.",
@@ -128,7 +129,7 @@ export const invariants = {
 
   // Packs
   X13: 'Packing, unpacking, dropping or erasing a pack never loses or alters a durable entry above the base (rules P1, P2 and P3).',
-  X14: 'A pack replaces only entries that are applied, and covered by the commit index in the hard state unless a state transfer is copying them. Every member reads the format level of packs, and the hard state records that level (rule P2).',
+  X14: 'A pack replaces only entries that are applied, and covered by the commit index in the hard state unless a state transfer is copying them (rule P2).',
   X15: 'A pack fails verification only if the disk has altered it.',
   X16: 'Once the faults have ended, every stored pack is listed and intact, and a node that packs has no entries left that are old enough (rules P3 and P4).',
   X20: 'During a state transfer, a node takes no part in Raft. Its hard state names a committed entry, a term no older than that entry, and the configuration in force there (rules P10 and P11).',

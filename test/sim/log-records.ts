@@ -33,9 +33,6 @@ export function readRecordId(bytes: Buffer, spanIdOffset: number): string | null
   return bytes.toString('hex', offset + storedNameHeader.length, offset + storedNameHeader.length + idBytes);
 }
 
-export const containsRecords = ({ buffer, byteOffset, length }: Uint8Array): boolean =>
-  Buffer.from(buffer, byteOffset, length).includes(storedNamePrefix);
-
 export class RecordGenerator {
   readonly #random: SimRandom;
   /** The span of each record, by record ID. */

@@ -2,7 +2,7 @@
  * Checks every durable change to a node's packs against the entries that its disk held before (invariants X13 and X14
  * in invariants.ts).
  */
-import { minFormatLevelForPacks } from '../../src/raft/format-level.ts';
+import { minWritableFormatLevel } from '../../src/raft/format-level.ts';
 import type { PackInfo } from '../../src/store/packs/pack-catalog.ts';
 import { describePack } from '../../src/store/packs/pack-format.ts';
 import type { PackChange } from './disk-view.ts';
@@ -28,21 +28,15 @@ export function checkEntriesPreserved({ id, view }: SimNode, change: PackChange)
 }
 
 /** Checks a pack that has just replaced its entries. */
-export function checkPackAllowed(
-  node: SimNode,
-  pack: PackInfo,
-  cluster: { readonly commitIndex: number; readonly members: readonly SimNode[] },
-): void {
+export function checkPackAllowed(node: SimNode, pack: PackInfo, highestCommitted: number): void {
   const describe = (): string => `${node.id} wrote the ${describePack(pack)}`;
-  const { commit = 0, formatLevelWritten = 0, isTransferring = false } = node.view.hardState() ?? {};
+  const { commit = 0, formatLevel = 0, isTransferring = false } = node.view.hardState() ?? {};
   assertInvariant(
-    pack.last <= Math.min(isTransferring ? Infinity : commit, cluster.commitIndex),
-    () => `X14: ${describe()}, but its commit index is ${commit}, and ${cluster.commitIndex} entries are applied`,
+    pack.last <= Math.min(isTransferring ? Infinity : commit, highestCommitted),
+    () => `X14: ${describe()}, but its commit index is ${commit}, and ${highestCommitted} entries are applied`,
   );
   assertInvariant(
-    formatLevelWritten >= minFormatLevelForPacks,
-    () => `X14: ${describe()}, but its hard state records format level ${formatLevelWritten}`,
+    formatLevel >= Math.min(minWritableFormatLevel, node.formats.newest),
+    () => `U6: ${describe()}, but its hard state records format level ${formatLevel}`,
   );
-  const outdated = [node, ...cluster.members].find(({ formats }) => formats.newest < minFormatLevelForPacks);
-  assertInvariant(outdated === undefined, () => `X14: ${describe()} before ${outdated?.id} was upgraded`);
 }

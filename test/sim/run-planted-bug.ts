@@ -27,6 +27,7 @@ export function readPlantSeeds(): Record<string, number> {
 export function getFeatureOverrides({ needs = [] }: PlantedBug): FeatureOverrides {
   const needed = Object.fromEntries(needs.map((feature) => [feature, true]));
   return {
+    barrier: false,
     'long-queries': false,
     'pack-transfer': false,
     policy: false,

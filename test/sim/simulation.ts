@@ -19,7 +19,8 @@ import type { PackChange } from './disk-view.ts';
 import { toSetName } from './export-request.ts';
 import { FaultAtlas } from './fault-atlas.ts';
 import type { FeatureOverrides } from './features.ts';
-import { checkReceivedFormat, checkWrittenFormat, drawOldFormats } from './format-levels.ts';
+import type { EntryOnDisk } from './entry-on-disk.ts';
+import { checkBarrier, checkReceivedFormat, checkWrittenFormat, drawUpgrade, type Upgrade } from './format-levels.ts';
 import { Violation, createViolation, InvariantChecker } from './invariant-checker.ts';
 import type { InvariantName } from './invariants.ts';
 import { Journal, type TimedEvent } from './journal.ts';
@@ -114,6 +115,7 @@ export const coverageMarks = [
   'burst on a slow link',
   'majority-only convergence',
   'format upgrade',
+  'upgrade barrier',
   'local acknowledgment',
   'mode switch',
   'confirmed policy change',
@@ -201,10 +203,8 @@ const minHealthTransferGapMs = 0.9 * limits.diskTransferIntervalMs;
 const tcpShare = 0.15;
 /** Fraction of seeds that also check flow control on a link with limited bandwidth. */
 const slowLinkShare = 0.25;
-/** Fraction of the seeds without an upgrade that use AP mode at times. */
+/** Fraction of the seeds without a rolling upgrade that use AP mode at times. */
 const modesShare = 0.4;
-/** Fraction of seeds that start with old binaries, and perform a rolling upgrade before the faults begin. */
-const upgradeShare = 0.15;
 /** Fraction of seeds that use the production block size. */
 const largeBlocksShare = 0.1;
 /** Fraction of seeds in which the nodes pack their logs. */
@@ -264,8 +264,10 @@ class Simulation {
   readonly #healthTransferTimesMs = new Map<string, number>();
   /** The highest format level that a node has reported as committed. */
   #formatLevel = 0;
-  /** True during the rolling upgrade. */
-  #isUpgrading = false;
+  /** Null unless the initial members have yet to complete their upgrade. */
+  #upgrade: Upgrade | null;
+  /** The last term in which an old binary is known to have led. */
+  #lastOldTerm = 0;
   /** Null if the cluster is always in CP mode. */
   readonly #apChecker: ApChecker | null;
   readonly #initialMode: Mode;
@@ -295,9 +297,9 @@ class Simulation {
     this.#hasPacks = this.#random.fork('packs').chance(packsShare);
     this.#hasRecords = options.features?.records ?? this.#random.fork('records').chance(recordsShare);
     const hasTenants = options.features?.tenants ?? this.#random.fork('tenants').chance(tenantsShare);
-    this.#isUpgrading = options.modes !== true && this.#random.fork('upgrade').chance(upgradeShare);
+    this.#upgrade = drawUpgrade(this.#random, options.features ?? {}, options.modes === true);
     const modeRandom = this.#random.fork('mode');
-    const changesMode = options.modes === true || (!this.#isUpgrading && modeRandom.chance(modesShare));
+    const changesMode = options.modes === true || (this.#upgrade?.kind !== 'rolling' && modeRandom.chance(modesShare));
     this.#initialMode = changesMode ? modeRandom.pick(modes) : 'cp';
     const policyRandom = this.#random.fork('policy');
     this.#policy =
@@ -305,8 +307,7 @@ class Simulation {
     this.#acceptsTransfers =
       options.features?.['pack-transfer'] ?? this.#random.fork('transfer').chance(packTransferShare);
     for (const id of ids) this.#nodes.push(this.#createNode(id, members.includes(id) ? members : [], links));
-    const oldFormat = drawOldFormats(this.#random.fork('release'), { hasRecords: this.#hasRecords, hasTenants });
-    if (this.#isUpgrading) for (const node of this.#nodes.slice(0, size)) node.formats = oldFormat;
+    if (this.#upgrade !== null) for (const node of this.#nodes.slice(0, size)) node.formats = this.#upgrade.formats;
     this.#configurations = new ConfigurationTracker(members);
     this.#atlas = new FaultAtlas(this.#nodes, this.#configurations);
     const disks = new Map(this.#nodes.map((node) => [node.id, node.view]));
@@ -381,7 +382,6 @@ class Simulation {
       holdHistory: this.#archive.holdHistory,
       hasRecords: this.#hasRecords,
       hasTenants,
-      startsAtOldFormat: this.#isUpgrading,
       hasLargeBlocks: this.#hasLargeBlocks,
       getDurableState: (id) => {
         const node = this.#getNode(asNodeId(id));
@@ -462,7 +462,7 @@ class Simulation {
           }),
         onDeliver: (from, to, message, sentMs) => {
           this.#recordCounter(from, to, message);
-          if (this.#isUpgrading) this.#captureViolation(() => checkReceivedFormat(this.#getNode(to), message));
+          if (this.#upgrade !== null) this.#captureViolation(() => checkReceivedFormat(this.#getNode(to), message));
           this.#transferChecker.onMessageDelivered(this.#getNode(to), message);
           if (message.kind === 'transfer-request') this.#onTransferRequest(from, to, message.request);
           if (message.kind === 'packed-append') this.#marks.add('pack transferred');
@@ -473,8 +473,7 @@ class Simulation {
           this.#configurations.onWritten(entry);
           this.#purgeChecker.onWritten(id, entry);
           this.#captureViolation(() => this.#checker.onWritten(entry));
-          if (this.#isUpgrading)
-            this.#captureViolation(() => checkWrittenFormat(this.#getNode(id), entry, this.#members));
+          if (this.#upgrade !== null) this.#captureViolation(() => this.#checkEntryFormat(this.#getNode(id), entry));
         },
         onPacksChanged: (change) => this.#captureViolation(() => this.#onPacksChanged(this.#getNode(id), change)),
         onApplied: (node, boot, entry) =>
@@ -486,6 +485,12 @@ class Simulation {
         onFatal: (node, error) => this.#onFatal(node, error),
       },
     });
+  }
+
+  #checkEntryFormat(node: SimNode, entry: EntryOnDisk): void {
+    checkWrittenFormat(node, entry, this.#members);
+    if (node.formats !== supportedFormatLevels) this.#lastOldTerm = Math.max(this.#lastOldTerm, entry.term);
+    else if (entry.term > this.#lastOldTerm) checkBarrier(entry, this.#formatLevel);
   }
 
   #onPacksChanged(node: SimNode, change: PackChange): void {
@@ -504,7 +509,7 @@ class Simulation {
       else if (state === 'packed' && deletedIndexes.size === 0) this.#marks.add('pack restored to catalog');
       else if (state === 'packed') {
         this.#marks.add('pack');
-        checkPackAllowed(node, record, { commitIndex: this.#checker.highestCommitted, members: this.#members });
+        checkPackAllowed(node, record, this.#checker.highestCommitted);
       } else if (writtenIndexes.size === 0) {
         if (record.bytes > 0 && deletedIndexes.size === 0 && last > view.base) this.#marks.add('abandoned pack');
       } else if (previousEntries.size === 0) this.#marks.add('corrupt pack dropped');
@@ -556,7 +561,7 @@ class Simulation {
         this.#nodes.some(({ store }) => store?.cluster.replicaStatus?.leader != null),
       );
       this.#workload.start();
-      if (this.#isUpgrading) await this.#upgrade();
+      if (this.#upgrade !== null) await this.#runUpgrade(this.#upgrade);
       this.#nemesis.start();
       if (this.#policy !== null) this.#policy.hasFaults = true;
       if (this.#apChecker !== null) this.#nemesis.startModeFaults();
@@ -610,10 +615,42 @@ class Simulation {
     if (violation !== null) throw createViolation(`${violation} in ${JSON.stringify(scenario)}`);
   }
 
-  /** Upgrades the initial members one at a time under load, while other members crash and restart. */
-  async #upgrade(): Promise<void> {
+  async #runUpgrade({ kind }: Upgrade): Promise<void> {
     const random = this.#random.fork('upgrades');
     const initialMembers = this.#members;
+    await (kind === 'rolling'
+      ? this.#upgradeInTurn(initialMembers, random)
+      : this.#upgradeAtOnce(initialMembers, random));
+    await this.#runUntil(formatUpgradeTimeoutMs, 'the format level to be raised', () =>
+      initialMembers.every(({ store }) => store?.cluster.replicaStatus?.formatLevel === supportedFormatLevels.newest),
+    );
+    this.#upgrade = null;
+    this.#marks.add(kind === 'rolling' ? 'format upgrade' : 'upgrade barrier');
+  }
+
+  /**
+   * Crashes all members under load, which leaves unequal tails and undrained local logs. One of them returns late, so
+   * the others elect a leader and receive requests behind the barrier.
+   */
+  async #upgradeAtOnce(initialMembers: readonly SimNode[], random: SimRandom): Promise<void> {
+    await this.#advance(500 + random.below(3_000));
+    for (const node of random.shuffle(initialMembers)) {
+      await this.#advance(random.below(100));
+      node.crash(random.chance(0.5) ? 'power' : 'process');
+    }
+    for (const node of initialMembers) {
+      // An earlier failure may have restarted the node in the meantime.
+      node.crash('process');
+      node.formats = supportedFormatLevels;
+    }
+    for (const [position, node] of random.shuffle(initialMembers).entries()) {
+      await this.#advance(position === initialMembers.length - 1 ? 2_000 + random.below(3_000) : random.below(500));
+      node.start();
+    }
+  }
+
+  /** Upgrades the members one at a time under load, while other members crash and restart. */
+  async #upgradeInTurn(initialMembers: readonly SimNode[], random: SimRandom): Promise<void> {
     for (const node of random.shuffle(initialMembers)) {
       await this.#advance(random.below(1_500));
       const other = random.pick(initialMembers);
@@ -628,11 +665,6 @@ class Simulation {
         await this.#advance(random.below(500));
       }
     }
-    await this.#runUntil(formatUpgradeTimeoutMs, 'the format level to be raised', () =>
-      initialMembers.every(({ store }) => store?.cluster.replicaStatus?.formatLevel === supportedFormatLevels.newest),
-    );
-    this.#isUpgrading = false;
-    this.#marks.add('format upgrade');
   }
 
   #buildReport(): SimulationReport {
@@ -965,6 +997,8 @@ class Simulation {
     if (status == null) this.#transferChecker.checkDisk(node);
     else this.#formatLevel = Math.max(this.#formatLevel, status.formatLevel);
     if (boot == null || status == null) return;
+    if (status.role === 'leader' && node.formats !== supportedFormatLevels)
+      this.#lastOldTerm = Math.max(this.#lastOldTerm, status.term);
     const incarnation = node.view.hardState()?.incarnation ?? '';
     if (this.#atlas.retiredIncarnations.has(incarnation))
       throw createViolation(`W3: ${id} lost its hard state, but rejoined as ${id}#${incarnation}`);

@@ -18,21 +18,11 @@ const [prefixBytes, counterBytes] = [5, 3];
 /** Fraction of new traces that reuse the ID of a recent trace, if another tenant has one. */
 const reuseShare = 0.7;
 const recentTraceCount = 8;
-/**
- * The protobuf tags of the two fields in which a node records the writer and the tenant of spans (rule C9 in
- * docs/protocol.md).
- */
-const provenanceTags = ['8ac7ffff0f', '92c7ffff0f'].map((tag) => Buffer.from(tag, 'hex'));
 
 /** Returns the tenant to which the span with the ID at `offset` was sent. */
 export function readSpanTenant(bytes: Buffer, offset: number): string {
   const prefix = bytes.toString('latin1', offset, offset + prefixBytes);
   return namedTenants.find((tenant) => prefix === `${tenant}:`) ?? defaultTenant;
-}
-
-export function containsProvenance({ buffer, byteOffset, length }: Uint8Array): boolean {
-  const bytes = Buffer.from(buffer, byteOffset, length);
-  return provenanceTags.some((tag) => bytes.includes(tag));
 }
 
 export class SimTenants {

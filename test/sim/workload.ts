@@ -48,8 +48,6 @@ export interface WorkloadOptions
   readonly holdHistory: HoldClientsOptions['holdHistory'];
   readonly hasRecords: boolean;
   readonly hasTenants: boolean;
-  /** Whether the cluster starts at an older format level. */
-  readonly startsAtOldFormat: boolean;
   /** Whether the nodes use the production block size. */
   readonly hasLargeBlocks: boolean;
 }
@@ -394,9 +392,7 @@ export class SimWorkload {
     const { tenant } = parseTraceKey(trace);
     for (const { id, sentTenant, provenance } of items) {
       const isKnownWriter = this.#writers.get(id)?.has(provenance.writer ?? '') === true;
-      // Below the format level for tenants, no writer is recorded.
-      const mayLackWriter = this.#options.startsAtOldFormat && tenant === defaultTenant && provenance.writer === null;
-      if (sentTenant !== tenant || provenance.tenant !== tenant || !(isKnownWriter || mayLackWriter))
+      if (sentTenant !== tenant || provenance.tenant !== tenant || !isKnownWriter)
         this.#options.reportViolation(
           `R14: a lookup of ${trace} on ${target.id} returned ${id}, which was sent to tenant ${sentTenant}, as ${JSON.stringify(provenance)}`,
         );
