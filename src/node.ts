@@ -12,6 +12,7 @@ import {
 import type { Logger } from './common/logger.ts';
 import { computeWorkerUrl } from './common/program-files.ts';
 import type { NodeConfig } from './config/node-config.ts';
+import { ConfigError } from './config/settings.ts';
 import { Redactor } from './otlp/redaction/redactor.ts';
 import { type Address, formatAddress } from './platform/pipe.ts';
 import type { Platform } from './platform/platform.ts';
@@ -173,6 +174,7 @@ async function startOnPlatform(
     retention: config.retention,
     getLeaderSettings: () => describeLeaderSettings(config, apiResources),
     packAfterMs: config.packAfterMs,
+    maxFormatLevel: config.maxFormatLevel,
     columnCacheBytes: config.columnCacheBytes ?? computeColumnCacheBytes(readAvailableMemoryBytes()),
     freeSpaceMin: config.freeSpaceMin,
     archive: config.archive && {
@@ -190,6 +192,10 @@ async function startOnPlatform(
     signal,
     fatal: fail,
   }).catch((error: unknown) => {
+    if (error instanceof UnsupportedFormatError && config.maxFormatLevel !== null)
+      throw new ConfigError(
+        `--max-format-level is ${config.maxFormatLevel}, but the data in ${config.data} is already at ${error.format}, which cannot be lowered: remove the flag`,
+      );
     throw toListenError(error, '--peer', config.peer) ?? error;
   });
   openedStore = store;

@@ -90,6 +90,8 @@ export interface NodeConfig
   readonly retention: RetentionLimits;
   /** Null if packing is off. */
   readonly packAfterMs: number | null;
+  /** Null lets the cluster raise its format level as far as all members can read. */
+  readonly maxFormatLevel: number | null;
   /** Null selects the default, which depends on the machine. */
   readonly columnCacheBytes: number | null;
   /** Null selects a default that follows the available cores. */
@@ -220,6 +222,7 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
     toolPorts: Object.fromEntries(toolAddresses),
     logLevel: values['log-level'] ?? nodeSettings['log-level'].default,
     retention: { ageMs: values.retention ?? null, bytes: values['retention-bytes'] ?? null },
+    maxFormatLevel: values['max-format-level'] ?? null,
     packAfterMs: values['pack-after'] === 'off' ? null : (values['pack-after'] ?? limits.packAfterMs),
     workerCount: values.workers ?? null,
     columnCacheBytes: values['column-cache'] ?? null,

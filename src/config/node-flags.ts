@@ -3,6 +3,7 @@
  * docs/configuration.md. node-config.ts checks the flags against each other.
  */
 import { logPolicies } from '../common/log-policy.ts';
+import { minWritableFormatLevel, supportedFormatLevels } from '../raft/format-level.ts';
 import { modes } from '../raft/types.ts';
 import {
   diagnoseRetentionRules,
@@ -256,6 +257,14 @@ const storageSettings = {
       'Age at which this node rewrites spans as packs, which take about a third of the space and are faster to search. If set to `off`, the node stops writing new packs but still reads existing ones.',
     parse: parsePackAfter,
     default: '5m',
+  },
+  'max-format-level': {
+    kind: 'scalar',
+    placeholder: 'LEVEL',
+    description:
+      'Keeps the whole cluster at this format level, so that you can try this version and go back. With 16 on any voter, every node can still restart on Quorate 1.2.0. Remove the flag to complete the upgrade. See upgrade.md.',
+    parse: (text: string) => parseCount(text, { min: minWritableFormatLevel, max: supportedFormatLevels.newest }),
+    default: '<no limit>',
   },
   'column-cache': {
     kind: 'scalar',

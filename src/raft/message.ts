@@ -99,7 +99,7 @@ export interface Heartbeat extends Envelope {
   readonly round: number;
   /** The minimum of the receiver's match index and the leader's commit index. */
   readonly commit: LogIndex;
-  /** Set if the message only announces the commit index and needs no reply. Quorate 0.2 replies anyway. */
+  /** Set if the message only announces the commit index and needs no reply. */
   readonly isNotice?: true;
 }
 export interface HeartbeatReply extends Envelope {

@@ -259,7 +259,7 @@ export interface PolicyRecord {
   readonly preUpgradeRedactions: readonly RecordedRedaction[] | null;
   /** No block from before that upgrade is above this index. It is 0 without an upgrade, and null until it is known. */
   readonly preUpgradeIndex: LogIndex | null;
-  /** Requires format level 13. Its values bind only the cluster that recorded them. */
+  /** Absent until a retention is recorded. Its values bind only the cluster that recorded them. */
   readonly retention?: RetentionRecord;
 }
 

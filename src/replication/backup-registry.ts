@@ -4,7 +4,6 @@
  */
 import { QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
-import { minFormatLevelForBackupReports } from '../raft/format-level.ts';
 import { asIndex, emptyLog, type KnownBackup } from '../raft/types.ts';
 import { type BackupReport, backupReportFields, encodeBackupList } from '../store/log/backup-record.ts';
 import { parseJson, validateFields } from '../store/record.ts';
@@ -74,11 +73,6 @@ export class BackupRegistry {
   /** The backups according to the applied log. */
   get items(): readonly KnownBackup[] {
     return this.#node.group?.metadata.current.backups?.items ?? [];
-  }
-
-  /** False until all members have been upgraded. */
-  get isSupported(): boolean {
-    return this.#node.requireGroup().replica.status.formatLevel >= minFormatLevelForBackupReports;
   }
 
   /** Resolves once this node has applied the change. Rejects with `too-large` if the list is full. */

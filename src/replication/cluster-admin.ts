@@ -213,10 +213,10 @@ export class ClusterAdmin {
       lastHandOver: group?.leadership.lastTransfer ?? null,
       retention: getRetentionStatus(retention, log),
       clockAlarm: group?.expiry.clockAlarm ?? null,
-      leaderSinceMs: leader?.report?.vitals?.leadsSinceMs ?? null,
+      leaderSinceMs: leader?.report?.vitals.leadsSinceMs ?? null,
       stalledMs: group?.stalledMs ?? null,
       acks: summarizeClusterAcks(nodeStates),
-      lastWrite: leader?.report?.vitals?.write ?? null,
+      lastWrite: leader?.report?.vitals.write ?? null,
     };
   }
 

@@ -376,7 +376,7 @@ export class LogGroup {
       consumers,
       metadata,
       packSender: new PackSender(context),
-      getReportedLastIndex: (peer) => context.peers.get(toNodeId(peer))?.report?.vitals?.last ?? emptyLog.index,
+      getReportedLastIndex: (peer) => context.peers.get(toNodeId(peer))?.report?.vitals.last ?? emptyLog.index,
       getLocalLogEnd: () => localWrites.end,
       onMembershipChange: () => group?.onMembershipChange(),
       onLeaderChange: history.onLeaderChange,
@@ -394,9 +394,8 @@ export class LogGroup {
   }
 
   get policyReport(): PolicyReport {
-    const settings = this.settings.report;
     const { sizeCutoff } = this.expiry;
-    return { ...this.policy.report, ...(settings && { settings }), ...(settings && sizeCutoff && { sizeCutoff }) };
+    return { ...this.policy.report, settings: this.settings.report, ...(sizeCutoff && { sizeCutoff }) };
   }
 
   get jobStatuses(): JobStatus[] {

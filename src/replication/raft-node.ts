@@ -79,6 +79,8 @@ export interface RaftNodeOptions extends LogGroupStarterOptions {
   readonly tuning?: Partial<Tuning>;
   /** The format levels that this node can read. Defaults to `supportedFormatLevels`. */
   readonly formats?: FormatRange;
+  /** Keeps the cluster at or below this format level, by announcing no higher one (rule B6). */
+  readonly maxFormatLevel?: number | null;
   /** Aborts `open`, which may wait for disk space, when the node must stop. */
   readonly signal?: AbortSignal | undefined;
   /** Called at most once, with the error that forces the node to stop. */
@@ -89,6 +91,10 @@ export interface RaftNodeOptions extends LogGroupStarterOptions {
 const reportIntervalMs = 250;
 const maxReportedFaults = 4;
 const noPolicyFlags: PolicyFlags = { policy: emptyPolicy, confirmations: [] };
+
+function getAnnouncedFormats({ formats = supportedFormatLevels, maxFormatLevel }: RaftNodeOptions): FormatRange {
+  return { ...formats, newest: Math.min(formats.newest, maxFormatLevel ?? Infinity) };
+}
 
 export class RaftNode {
   readonly context: NodeContext;
@@ -135,8 +141,9 @@ export class RaftNode {
       lacking: (ref, from) => logReader.handleFetchMiss(from.node, ref),
       report: (report, from) => peers.recordReport(from, report, this.group?.replica.status.commit ?? asIndex(0)),
     });
-    const formats = options.formats ?? supportedFormatLevels;
+    const formats = getAnnouncedFormats(options);
     const getConfiguration = () => this.group?.replica.configuration.configuration ?? null;
+    const barrier = new UpgradeBarrier({ node, logger, formats, hardState, peers, getConfiguration });
     this.ackLatency = new AckLatencyTracker(clock);
     this.context = {
       platform,
@@ -150,7 +157,7 @@ export class RaftNode {
       trimGuard: { current: null },
       packAfterMs: options.packAfterMs === undefined ? limits.packAfterMs : options.packAfterMs,
       formats,
-      barrier: new UpgradeBarrier({ node, logger, formats, hardState, peers, getConfiguration }),
+      barrier,
       self: toReplicaId(node, incarnation),
       bootId,
       diskMonitor,
@@ -159,7 +166,7 @@ export class RaftNode {
       segments: options.segments ?? new SegmentCache(options.columnCacheBytes ?? limits.columnCacheBytesMin),
       hardState,
       logReader,
-      knownFaults: new KnownFaults({ disk: platform.disk, hardState, logReader, logger }),
+      knownFaults: new KnownFaults({ disk: platform.disk, logReader, logger }),
       filteredLog: new FilteredLog({ platform, logReader, packs, getTombstones: () => this.#tombstones }),
       archiveJournal,
       tombstoneJournal,
@@ -168,7 +175,15 @@ export class RaftNode {
       peers,
       linkMap: new LinkMap({ node, transport, peers }),
       addresses,
-      transferClient: new TransferClient({ platform, limits: effectiveLimits, bootId, link, transport, peers }),
+      transferClient: new TransferClient({
+        platform,
+        limits: effectiveLimits,
+        bootId,
+        barrier,
+        link,
+        transport,
+        peers,
+      }),
       fatal,
     };
     this.#starter = new LogGroupStarter(this.context, options, () => this.#broadcastReport());
@@ -179,12 +194,13 @@ export class RaftNode {
    * operator on failure.
    */
   static async open(options: RaftNodeOptions): Promise<RaftNode> {
-    const { platform, logger, signal, freeSpaceMin, formats = supportedFormatLevels, tuning } = options;
+    const { platform, logger, signal, freeSpaceMin, tuning } = options;
     const { disk, clock } = platform;
     const diskMonitor = await DiskSpaceMonitor.start({ diskSpace: disk.space, clock, logger, freeSpaceMin, signal });
     try {
       const { logVerifyBytes } = { ...limits, ...tuning };
-      const directory = await openDataDirectory({ ...options, logVerifyBytes, newestFormat: formats.newest });
+      const newestFormat = getAnnouncedFormats(options).newest;
+      const directory = await openDataDirectory({ ...options, logVerifyBytes, newestFormat });
       const node = new RaftNode(options, diskMonitor, directory);
       await node.context.knownFaults.load();
       return node;
@@ -293,7 +309,7 @@ export class RaftNode {
 
   /** The identity that this node presents on every peer connection. */
   get hello(): Hello {
-    const { node, httpUrl, address } = this.#options;
+    const { node, httpUrl, address, maxFormatLevel = null } = this.#options;
     const { self, bootId, hardState, addresses, formats } = this.context;
     return {
       protocol: protocolVersion,
@@ -308,6 +324,7 @@ export class RaftNode {
       members: addresses.helloAddresses,
       version,
       formats,
+      ...(maxFormatLevel !== null && { maxFormatLevel }),
       formatLevel: this.#starter.formatLevel,
       mode: this.#options.mode ?? null,
     };

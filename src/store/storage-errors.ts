@@ -45,12 +45,15 @@ export const ignoreCorruption =
 /** Intact data in a newer format. An older binary must reject such data, and never repair or truncate it (rule B4). */
 export class UnsupportedFormatError extends Error {
   override readonly name = 'UnsupportedFormatError';
+  /** For example `format level 17`. */
+  readonly format: string;
 
   /** @param release the first release that can read the data, if known */
   constructor(location: string, format: string, release?: string) {
     const requiredVersion =
       release === undefined ? 'the version of Quorate that wrote it' : `Quorate ${release} or newer`;
     super(`${location} was written by a newer version (${format}): start ${requiredVersion}`);
+    this.format = format;
   }
 }
 

@@ -5,7 +5,6 @@ import type { ArchiveListener, FileFault } from '../../src/common/archive-faults
 import { limits } from '../../src/common/limits.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { allTime } from '../../src/query/time/time-range.ts';
-import { minFormatLevelForFaultRecords } from '../../src/raft/format-level.ts';
 import { asIndex } from '../../src/raft/types.ts';
 import type { ArchivedFile } from '../../src/store/log/archive-record.ts';
 import { FakeArchive } from '../archive/fake-archive.ts';
@@ -46,7 +45,7 @@ async function startCluster(
 }
 
 /** Trace 1 is in `file`, and has expired from the log. */
-async function startWithArchive(newestFormat?: number) {
+async function startWithArchive() {
   const [worker, corruptNames] = [new MemoryWorker(), new Set<string>()];
   const fixture = await startCluster(
     {
@@ -55,7 +54,6 @@ async function startWithArchive(newestFormat?: number) {
     },
     (node) => {
       node.archiveReader = createReader(corruptNames);
-      node.formats = { ...node.formats, newest: newestFormat ?? node.formats.newest };
     },
   );
   const { cluster, leader } = fixture;
@@ -83,23 +81,6 @@ test('a faulty archive file stays known after a crash, reaches other nodes, and 
   await cluster.scheduler.complete(follower.runningStore.archive.integrity.verify(null));
   await restart(follower);
   expect(countFaults(follower)).toBe(0);
-});
-
-test('faults are stored only once the cluster has been upgraded', async () => {
-  const { cluster, follower, restart, corruptNames, file } = await startWithArchive(minFormatLevelForFaultRecords - 1);
-  const upgrade = (node: ClusterNode): Promise<void> => {
-    node.formats = { ...node.formats, newest: minFormatLevelForFaultRecords };
-    return restart(node);
-  };
-  await upgrade(follower);
-  corruptNames.add(file.name);
-  await cluster.scheduler.complete(follower.runningStore.archive.integrity.verify(null));
-  await cluster.runFor(500);
-  expect(follower.disk.slotFiles.has('faults')).toBe(false);
-  for (const node of cluster.nodes) if (node !== follower) await upgrade(node);
-  await cluster.runUntil(() => follower.disk.slotFiles.has('faults'));
-  await restart(follower);
-  expect(countFaults(follower)).toBe(1);
 });
 
 test('searches and lookups on every node report a file that was accepted as lost', async () => {

@@ -1,6 +1,5 @@
 /** How a node that is catching up receives whole packs from the leader (rule P6 in docs/protocol.md). */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { minFormatLevelForPackTransfer } from '../../src/raft/format-level.ts';
 import { spanIdsStream } from '../../src/store/packs/pack-constants.ts';
 import { PackStore } from '../../src/store/packs/pack-store.ts';
 import { simCodec } from '../sim/platform/codec.ts';
@@ -24,8 +23,9 @@ interface Scenario {
 }
 
 /** Returns a cluster that has packed `traces`, with one follower stopped and wiped. */
-async function loseDisk(configure = disableStateTransfer): Promise<Scenario> {
-  const cluster = await startPackingCluster({ tuning: { packEntriesMax: 24 } }, configure);
+async function loseDisk(): Promise<Scenario> {
+  disableStateTransfer();
+  const cluster = await startPackingCluster({ tuning: { packEntriesMax: 24 } });
   await cluster.write(cluster.nodes[0], traces);
   await waitUntilPacked(cluster, ...cluster.nodes);
   const leader = cluster.leader as ClusterNode;
@@ -62,19 +62,6 @@ test('a replaced node installs the packs of the leader, and only that node rebui
   expect(rebuild).toHaveBeenCalledTimes(packs.length);
   await cluster.scheduler.complete(follower.stop());
   await replaceAndVerify(scenario);
-});
-
-test('a node of an older release receives ordinary entries', async () => {
-  const formats = { oldest: 1, newest: minFormatLevelForPackTransfer - 1 };
-  const scenario = await loseDisk((node) => (node.formats = formats));
-  const { cluster, follower } = scenario;
-  for (const node of cluster.nodes.filter((other) => other !== follower)) {
-    await cluster.scheduler.complete(node.stop());
-    node.formats = { ...formats, newest: minFormatLevelForPackTransfer };
-    await cluster.start(node);
-  }
-  await replaceAndVerify(scenario);
-  expect(countMessages(cluster, 'packed-append')).toBe(0);
 });
 
 test('a pack that does not match the hash chain is rejected, and its entries are sent instead', async () => {

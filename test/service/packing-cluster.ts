@@ -1,7 +1,8 @@
 /** Helpers for simulated clusters whose nodes pack their logs within seconds. */
+import { onTestFinished, vi } from 'vitest';
 import { verifyDirectory } from '../../src/recovery/verify-directory.ts';
-import { minFormatLevelForStateTransfer } from '../../src/raft/format-level.ts';
 import type { PackingStatus } from '../../src/replication/maintenance/packer.ts';
+import { TransferClient } from '../../src/replication/transfer/transfer-client.ts';
 import { parsePackKey } from '../../src/store/packs/pack-catalog.ts';
 import { packStoreName } from '../../src/store/packs/pack-store.ts';
 import { successorKey } from '../../src/store/record.ts';
@@ -10,9 +11,10 @@ import { type ClusterNode, StoreCluster, type StoreClusterOptions } from './stor
 
 export const packAfterMs = 500;
 
-/** Runs an older release, in which a new node receives its packs from the leader (rule P6 in docs/protocol.md). */
-export function disableStateTransfer(node: ClusterNode): void {
-  node.formats = { ...node.formats, newest: minFormatLevelForStateTransfer - 1 };
+/** Hides all donors until the test ends, so that a new node gets its packs from the leader (rule P6 in docs/protocol.md). */
+export function disableStateTransfer(): void {
+  const donors = vi.spyOn(TransferClient.prototype, 'donors', 'get').mockReturnValue([]);
+  onTestFinished(() => donors.mockRestore());
 }
 
 /** `configure` is called for each node before it starts. */

@@ -9,7 +9,7 @@ import { reindexDirectory } from '../../src/recovery/reindex-directory.ts';
 import { restoreBackup } from '../../src/recovery/restore-backup.ts';
 import { KiB } from '../../src/common/units.ts';
 import { realCodec } from '../../src/platform/real/codec.ts';
-import { minFormatLevelForPacks, supportedFormatLevels } from '../../src/raft/format-level.ts';
+import { supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { asNodeId } from '../../src/raft/types.ts';
 import { decodeEntry, encodeEntry } from '../../src/store/log/entry.ts';
 import { FieldBuffer } from '../../src/store/packs/field-buffer.ts';
@@ -39,7 +39,7 @@ import {
 import { ClusterNode, scrubIntervalMs, type StoreCluster } from './store-cluster.ts';
 
 const traces = Array.from({ length: 12 }, (_, position) => position + 1);
-const formatsWithoutPacks = { oldest: 1, newest: minFormatLevelForPacks - 1 };
+const formatsWithoutPacks = { oldest: 1, newest: 6 };
 const tooNewPattern = /newer version \(format level \d+\)/;
 
 async function expectTraces(cluster: StoreCluster, node: ClusterNode, expected = traces): Promise<void> {
@@ -119,20 +119,6 @@ test('a retryable error is cleared by the next successful round, even if a backl
 });
 
 describe('enabling packs', () => {
-  test('no node packs until the last one is upgraded, and then none can be downgraded', async () => {
-    const cluster = await startPackingCluster({}, (node) => {
-      if (node.id === 'n3') node.formats = formatsWithoutPacks;
-    });
-    const [first, , old] = cluster.nodes;
-    await cluster.write(first, traces);
-    await cluster.runFor(3_000);
-    for (const node of cluster.nodes) expect(getPackingStatus(node)).toMatchObject({ state: 'waiting', packCount: 0 });
-    await restartNode(cluster, old, { formats: supportedFormatLevels });
-    await waitUntilPacked(cluster, ...cluster.nodes);
-    await expectTraces(cluster, old);
-    await expect(restartNode(cluster, old, { formats: formatsWithoutPacks })).rejects.toThrow(tooNewPattern);
-  });
-
   test('with packing off, existing packs stay readable and new entries are not packed', async () => {
     const cluster = await startPackedCluster();
     const [node, other] = cluster.nodes;
@@ -360,7 +346,11 @@ test.each(
   }
   const lastBlock = getAppliedIndex(member);
   // The restarts also empty the caches of entries.
-  for (const node of cluster.nodes) await restartNode(cluster, node, { formats: supportedFormatLevels });
+  for (const node of cluster.nodes) {
+    await cluster.scheduler.complete(node.stop());
+    node.formats = supportedFormatLevels;
+  }
+  await cluster.start(...cluster.nodes);
   await cluster.runFor(2_000);
 
   const node = cluster.createJoiningNode('n4');

@@ -2,7 +2,6 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
 import { sha256Hex } from '../../src/platform/digest.ts';
-import { minFormatLevelForStateTransfer } from '../../src/raft/format-level.ts';
 import { type Chunk, decodeChunk, encodeChunk } from '../../src/replication/transfer/chunk.ts';
 import { PeerLink } from '../../src/replication/transport/peer-link.ts';
 import type { PeerMessage } from '../../src/replication/transport/transport.ts';
@@ -213,16 +212,6 @@ test('a transfer that stalls keeps the copied entries, and the leader sends the 
   expect(scenario.receiver.logLines).not.toContain(completedLine);
 });
 
-test('a new node in a cluster of an older release catches up from the leader', async () => {
-  const scenario = await loseDisk((node) => (node.formats = { oldest: 1, newest: minFormatLevelForStateTransfer - 1 }));
-  const { cluster, receiver, other } = scenario;
-  receiver.formats = { oldest: 1, newest: minFormatLevelForStateTransfer };
-  await restartNode(cluster, other, { formats: receiver.formats });
-  await cluster.start(receiver);
-  await expectReplaced(scenario);
-  expect(cluster.sentMessages.filter((message) => message.includes('transfer-'))).toEqual([]);
-});
-
 test('partly expired traces stay marked on a node that is replaced, or rebuilds its index', async () => {
   const cluster = await startPackingCluster({ retention: { ageMs: 40_000, bytes: null } });
   const { leader, other, receiver } = assignRoles(cluster);
@@ -265,8 +254,8 @@ test('partly expired traces stay marked on a node that is replaced, or rebuilds 
 
 describe('a node that cannot fetch expiry markers', () => {
   /** Trace 1 is partly expired, and all nodes are down. */
-  async function loseMarkers(configure?: (node: ClusterNode) => void) {
-    const cluster = await startPackingCluster({ retention: { ageMs: 60_000, bytes: null } }, configure);
+  async function loseMarkers() {
+    const cluster = await startPackingCluster({ retention: { ageMs: 60_000, bytes: null } });
     const scenario = assignRoles(cluster);
     await cluster.write(scenario.leader, [1]);
     await cluster.runFor(55_000);
@@ -296,13 +285,5 @@ describe('a node that cannot fetch expiry markers', () => {
     await cluster.start(leader);
     await cluster.runFor(5_000);
     expect([await readGaps(1), await readGaps(2)]).toEqual([['expired'], []]);
-  });
-
-  test('reports no gap in a cluster of an older release, which cannot send any', async () => {
-    const formats = { oldest: 1, newest: minFormatLevelForStateTransfer - 1 };
-    const { cluster, readGaps } = await loseMarkers((node) => (node.formats = formats));
-    await cluster.start(...cluster.nodes);
-    await cluster.waitUntilCaughtUp();
-    expect(await readGaps(2)).toEqual([]);
   });
 });

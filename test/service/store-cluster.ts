@@ -46,6 +46,8 @@ export class ClusterNode {
   // The settings from `formats` to `members` take effect at the next start.
   /** The format levels that the node's binary supports. */
   formats: FormatRange = supportedFormatLevels;
+  /** The `--max-format-level` flag. */
+  maxFormatLevel: number | null = null;
   /** The `--mode` flag. */
   mode: Mode | null = null;
   /** The `--pack-after` flag. */
@@ -131,6 +133,7 @@ export class ClusterNode {
       archive: (this.archive === undefined ? this.#cluster.archive : this.archive) ?? null,
       archiveReader: this.archiveReader,
       formats: this.formats,
+      maxFormatLevel: this.maxFormatLevel,
       ...this.policy,
       packAfterMs: this.packAfterMs,
       fatal: (error) => (this.failure = error),

@@ -9,9 +9,7 @@ import type { Logger } from '../../common/logger.ts';
 import type { Disk } from '../../platform/platform.ts';
 import { createMutex } from '../../platform/semaphore.ts';
 import type { SlotFile } from '../../platform/slot-file.ts';
-import { minFormatLevelForFaultRecords } from '../../raft/format-level.ts';
 import type { LogIndex } from '../../raft/types.ts';
-import type { HardStateFile } from '../../store/log/hard-state.ts';
 import type { LogReader } from '../../store/log/log-reader.ts';
 import { decodeJsonRecord, encodeJsonRecord, toDataView, validateFields } from '../../store/record.ts';
 import { list, literal, logIndex, oneOf, optional, type Read, shape, string } from '../../store/shape.ts';
@@ -32,7 +30,6 @@ type FaultRecord = Read<typeof faultRecord>;
 
 interface KnownFaultsOptions {
   readonly disk: Pick<Disk, 'openSlotFile'>;
-  readonly hardState: Pick<HardStateFile, 'state'>;
   readonly logReader: Pick<LogReader, 'corruptIndexes' | 'reportCorruption'>;
   readonly logger: Logger;
 }
@@ -54,7 +51,6 @@ export class KnownFaults {
 
   /** Never rejects. */
   async load(): Promise<void> {
-    if (!this.#isEnabled) return;
     await this.#useFile(async (file) => {
       const [record] = (await file.read()).flatMap((slot) => decodeSlot(slot) ?? []);
       if (record === undefined) return;
@@ -104,10 +100,6 @@ export class KnownFaults {
     await this.#withFileLock(() => this.#closeFile());
   }
 
-  get #isEnabled(): boolean {
-    return !this.#isClosed && (this.#options.hardState.state?.formatLevel ?? 0) >= minFormatLevelForFaultRecords;
-  }
-
   #saveChanges(): void {
     const record: FaultRecord = {
       entries: this.corruptEntries.slice(0, maxStoredEntries),
@@ -115,7 +107,7 @@ export class KnownFaults {
       ...(this.#hasLostLocalBlocks && { hasLostLocalBlocks: true }),
     };
     const json = JSON.stringify(record);
-    if (json === this.#savedJson || !this.#isEnabled) return;
+    if (json === this.#savedJson || this.#isClosed) return;
     this.#savedJson = json;
     void this.#useFile(async (file) => {
       // Skip a write that a later one supersedes.

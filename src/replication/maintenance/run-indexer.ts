@@ -27,7 +27,6 @@ export interface RunIndexerOptions extends Pick<
 > {
   readonly logger: Logger;
   readonly diskMonitor: Pick<DiskSpaceMonitor, 'status'>;
-  /** Returns the format level that this node knows to be committed. */
   readonly columnCacheBytes: number;
   readonly ingestMonitor: Pick<IngestMonitor, 'isIdle'>;
   /** A purge waits for the workers' tasks, and would drop many of the new runs again. */

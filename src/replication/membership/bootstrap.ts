@@ -12,7 +12,7 @@ import type { Logger } from '../../common/logger.ts';
 import { getManualPagePath } from '../../common/program-files.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Random } from '../../platform/random.ts';
-import { type FormatRange, minFormatLevelForApMode } from '../../raft/format-level.ts';
+import type { FormatRange } from '../../raft/format-level.ts';
 import { type Mode, type NodeId, toNodeId, type ReplicaId } from '../../raft/types.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 import type { BootstrapRecord, Hello, PeerMessage } from '../transport/transport.ts';
@@ -129,12 +129,6 @@ export class Bootstrapper {
       return;
     }
     const formatLevel = Math.min(this.#options.formats.newest, ...peers.map(({ formats }) => formats.newest));
-    if (mode === 'ap' && formatLevel < minFormatLevelForApMode) {
-      this.#setNotReadyReason(
-        'ap mode requires Quorate 0.3 or newer on all initial members: upgrade them or use --mode cp',
-      );
-      return;
-    }
     if (members.toSorted()[0] !== node) return;
     this.#isJoining = true;
     const record: BootstrapRecord = {

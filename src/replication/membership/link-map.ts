@@ -24,7 +24,7 @@ export class LinkMap {
     this.#options = options;
   }
 
-  /** Omits the links of nodes from which no report arrives, and of nodes whose release does not report them. */
+  /** Omits the links of nodes from which no report arrives. */
   get brokenLinks(): ClusterLink[] {
     const { node, transport, peers } = this.#options;
     const reported = [...peers.currentReports].flatMap(([from, { brokenLinks = [] }]) =>

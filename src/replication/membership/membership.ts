@@ -210,7 +210,7 @@ export class MembershipManager {
     // Epoch 0 means that the local log is not open yet.
     if (modeEpoch === 0 || unreplicated.blocks > 0) return false;
     // A new incarnation is not a voter, so it never acknowledges locally. `vitals.last` is the peer's last log index.
-    return peer.hello.replica !== voter || Math.min(applied, vitals?.last ?? applied) >= index;
+    return peer.hello.replica !== voter || Math.min(applied, vitals.last) >= index;
   }
 
   /** Starts a change if this node is the leader. */

@@ -4,7 +4,6 @@
  */
 import { QuorateError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
-import { minFormatLevelForApMode } from '../../raft/format-level.ts';
 import type { Mode } from '../../raft/types.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { HardStateFile } from '../../store/log/hard-state.ts';
@@ -86,11 +85,6 @@ export class ModeSwitch {
       if (hasPassedBarrier) return { outcome: 'begun', epoch };
       return (await requestRouter.awaitBarrier()) ? this.#startChange(change, true) : unconfirmedResult;
     }
-    if (replica.status.formatLevel < minFormatLevelForApMode)
-      return createRefusal(
-        'conflict',
-        'ap mode requires Quorate 0.3 or newer on every member: check their versions with `quorate cluster status` and upgrade them first',
-      );
     const result = replica.controlProposer.proposeMode(epoch + 1);
     if (result !== 'appended') return rejectAsUnavailable('the leader is busy, so the mode was not changed: retry');
     logger.info({ mode, epoch: epoch + 1 }, 'switching cluster mode');

@@ -187,9 +187,9 @@ export class PeerRegistry {
     const peer = this.#peers.get(hello.node);
     if (peer !== undefined) {
       peer.report = report;
-      peer.reportCreatedAfterMs = this.#findCreationBound(report, peer.reportArrivalMs);
+      peer.reportCreatedAfterMs = report.echo?.boot === this.#options.boot ? report.echo.monotonicMs : -Infinity;
       peer.reportArrivalMs = this.#options.clock.monotonicMs();
-      peer.behind = report.vitals === null ? null : Math.max(0, commit - report.vitals.last);
+      peer.behind = Math.max(0, commit - report.vitals.last);
       if (peer.behind === 0) peer.upToDateMs = this.#options.clock.monotonicMs();
     }
     this.#recordHardStateCounter(hello, report.hardStateCounter);
@@ -199,13 +199,6 @@ export class PeerRegistry {
     // A node in CP mode (an even epoch) stays drained, because nothing more can enter its local log.
     if (report.modeEpoch % 2 === 0 && report.uncopied.blocks === 0)
       this.#drainedEpochs.set(hello.replica, report.modeEpoch);
-  }
-
-  /** Returns a lower bound for when the report was created, on this node's monotonic clock, or -Infinity. */
-  #findCreationBound({ timestamp, echo }: PeerReport, previousArrivalMs: number): number {
-    // Older releases do not echo timestamps. This estimate holds if reports arrive within one report interval.
-    if (timestamp === undefined) return previousArrivalMs;
-    return echo?.boot === this.#options.boot ? echo.monotonicMs : -Infinity;
   }
 
   /** Returns the last epoch in which the replica reported that all its spans were replicated, or -1 if it never has. */

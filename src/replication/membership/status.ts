@@ -26,6 +26,8 @@ export interface MemberStatus {
   readonly http: string | null;
   /** The release that the member runs or last ran, or null if it has never connected. */
   readonly version: string | null;
+  /** Present if the member was started with `--max-format-level`. */
+  readonly maxFormatLevel?: number;
   readonly role: 'leader' | 'follower' | 'unknown';
   readonly voter: boolean;
   /** A learner becomes a voter once it has caught up, and then replaces the voter `replaces`, if that is set. */
@@ -96,7 +98,7 @@ export interface StoreStatus {
   readonly retention: RetentionStatus;
   /** A description of the clock problem and its remedy, or null if there is none (rule E3). */
   readonly clockAlarm: string | null;
-  /** When the leader was elected, on its wall clock. Null if there is no leader or it does not report this. */
+  /** When the leader was elected, on its wall clock. Null if there is no leader or it has not reported yet. */
   readonly leaderSinceMs: number | null;
   /** How long commits have been stalled from this node's perspective, or null if they are not. */
   readonly stalledMs: number | null;
@@ -139,6 +141,7 @@ export function buildMemberStatuses(inputs: MemberStatusInputs): MemberStatus[] 
       peer: address,
       http: peer?.hello.http ?? null,
       version: peer?.hello.version ?? null,
+      ...(peer?.hello.maxFormatLevel !== undefined && { maxFormatLevel: peer.hello.maxFormatLevel }),
       role: leader === member ? 'leader' : connected ? 'follower' : 'unknown',
       voter: configuration !== null && isVoter(configuration, member),
       learner: learner !== undefined,
@@ -170,6 +173,6 @@ export function summarizeClusterAcks(
   nodes: readonly (Pick<Peer, 'connected' | 'report'> | undefined)[],
 ): AckSummary | null {
   return summarizeAcks(
-    nodes.flatMap((peer) => (peer?.connected === true && peer.report?.vitals != null ? [peer.report.vitals.acks] : [])),
+    nodes.flatMap((peer) => (peer?.connected === true && peer.report !== null ? [peer.report.vitals.acks] : [])),
   );
 }

@@ -22,23 +22,19 @@ export interface Disagreement {
   /** The value of each voter, or null if it has not reported one. */
   readonly nodes: readonly { readonly node: NodeId; readonly value: SettingValue | null }[];
   /** Null if the leader's value applies. `inForce` is null until enough voters have reported. */
-  readonly pending: { readonly inForce: SettingValue | null; readonly confirmation: string | null } | null;
+  readonly pending: { readonly inForce: SettingValue | null; readonly confirmation: string } | null;
 }
 
 interface VoterSettings extends VoterRetention {
   readonly leaderSettings: LeaderSettings | null;
 }
 
-export const listDisagreements = (
-  voters: readonly VoterSettings[],
-  inForce: RetentionRecord,
-  canConfirm: boolean,
-): Disagreement[] => [
+export const listDisagreements = (voters: readonly VoterSettings[], inForce: RetentionRecord): Disagreement[] => [
   ...retentionSettings.flatMap(
     (setting) =>
       (setting === 'archive-rules'
-        ? findPendingRules(inForce[setting], voters, canConfirm)
-        : findPendingChange(setting, inForce[setting], voters, canConfirm)) ?? [],
+        ? findPendingRules(inForce[setting], voters)
+        : findPendingChange(setting, inForce[setting], voters)) ?? [],
   ),
   ...leaderSettings.flatMap((setting) => findLeaderDisagreement(setting, voters) ?? []),
 ];
@@ -46,7 +42,6 @@ export const listDisagreements = (
 function findPendingRules(
   { version, value: inForce = [] }: RetentionRecord['archive-rules'],
   voters: readonly VoterSettings[],
-  canConfirm: boolean,
 ): Disagreement | null {
   const setting = 'archive-rules';
   const values = voters.map(({ flags }) => flags?.[setting]);
@@ -63,7 +58,7 @@ function findPendingRules(
         )}`;
   return {
     setting,
-    pending: { inForce: describe(inForce), confirmation: canConfirm ? formatConfirmation(setting, version) : null },
+    pending: { inForce: describe(inForce), confirmation: formatConfirmation(setting, version) },
     nodes: voters.map(({ node }, position) => ({ node, value: values[position] ? describe(values[position]) : null })),
   };
 }
@@ -74,7 +69,6 @@ function findPendingChange<Setting extends PeriodSetting>(
   setting: Setting,
   { version, value: inForce }: RecordedSetting<RetentionValues[Setting]>,
   voters: readonly VoterSettings[],
-  canConfirm: boolean,
 ): Disagreement | null {
   type Value = RetentionValues[Setting];
   const values = voters.map(({ flags }) => flags?.[setting]);
@@ -92,7 +86,7 @@ function findPendingChange<Setting extends PeriodSetting>(
   };
   return {
     setting,
-    pending: { inForce: describe(inForce), confirmation: canConfirm ? formatConfirmation(setting, version) : null },
+    pending: { inForce: describe(inForce), confirmation: formatConfirmation(setting, version) },
     nodes: voters.map(({ node }, position) => ({ node, value: describe(values[position]) })),
   };
 }

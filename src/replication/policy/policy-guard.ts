@@ -27,7 +27,6 @@ import { encodePolicyRecord, toPolicyState } from '../../store/log/policy-record
 import type { LocalWriteService } from '../ap/local-writes.ts';
 import type { PeerRegistry } from '../membership/peers.ts';
 import type { Replica } from '../replica/replica.ts';
-import type { PolicyReport } from '../transport/transport.ts';
 import type { UpgradeBarrier } from '../upgrade/barrier.ts';
 import type { PolicyTransition } from '../upgrade/policy-transition.ts';
 import {
@@ -40,7 +39,7 @@ import {
   type PolicyConflict,
   type PolicyFlags,
 } from './policy-conflicts.ts';
-import { planPolicyRecord } from './policy-plan.ts';
+import { planPolicyRecord, type SafetyReport } from './policy-plan.ts';
 import { withoutRetentionValues } from './retention-plan.ts';
 import type { SharedSettings } from './shared-settings.ts';
 
@@ -262,7 +261,7 @@ export class PolicyGuard {
     };
   }
 
-  get report(): PolicyReport {
+  get report(): SafetyReport {
     const { getPolicyFlags, hasArchive, hardState, transition } = this.#options;
     const { record, digests } = this.#evaluation;
     return {
@@ -297,11 +296,11 @@ export class PolicyGuard {
   }
 
   /** Returns null unless the node is connected, and its current process has reported its flags. */
-  #getReport(node: NodeId): PolicyReport | null {
+  #getReport(node: NodeId): SafetyReport | null {
     const { self, peers } = this.#options;
     if (node === toNodeId(self)) return this.report;
     const peer = peers.get(node);
-    if (peer?.connected !== true || peer.report?.timestamp?.boot !== peer.hello.boot) return null;
+    if (peer?.connected !== true || peer.report?.timestamp.boot !== peer.hello.boot) return null;
     return peer.report.policy ?? null;
   }
 

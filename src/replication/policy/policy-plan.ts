@@ -5,10 +5,13 @@ import type { LogIndex, PolicyRecord, RecordedRedaction } from '../../raft/types
 import { listConflicts, type PolicyFlags } from './policy-conflicts.ts';
 import type { PolicyReport } from '../transport/transport.ts';
 
+/** The part of a node's report that concerns the safety settings. */
+export type SafetyReport = Omit<PolicyReport, 'settings' | 'sizeCutoff'>;
+
 /** `voters` has null for a voter that has not reported. The result equals `record` if there is nothing to propose. */
 export function planPolicyRecord(
   record: PolicyRecord,
-  voters: readonly (PolicyReport | null)[],
+  voters: readonly (SafetyReport | null)[],
   lastIndex: LogIndex,
 ): PolicyRecord {
   const reports = voters.filter((flags) => flags !== null);

@@ -21,8 +21,6 @@ export interface VoterRetention {
 
 export interface RetentionReports {
   readonly voters: readonly VoterRetention[];
-  /** Whether the format level allows a record. */
-  readonly canRecord: boolean;
   /** Whether the reports of these voters suffice to decide a setting that is not recorded. */
   readonly isSufficient: (nodes: readonly NodeId[]) => boolean;
 }
@@ -96,7 +94,7 @@ export const getRetentionInForce = (record: Records, planned: Records): Retentio
 function planSetting<Setting extends RetentionSetting>(
   setting: Setting,
   recorded: RecordedSetting<RetentionValues[Setting]>,
-  { voters, canRecord, isSufficient }: RetentionReports,
+  { voters, isSufficient }: RetentionReports,
 ): RecordedSetting<RetentionValues[Setting]> {
   type Value = RetentionValues[Setting];
   const { isAsLong, getLongest, unlimited, isEmpty }: ValueOrder<Value> = orders[setting];
@@ -124,12 +122,11 @@ function planSetting<Setting extends RetentionSetting>(
       confirmations.includes(formatConfirmation(setting, version)) &&
       (current === undefined ? value !== unlimited : !isAsLong(value, current)),
   );
-  if (canRecord && confirmed[0] !== undefined)
-    return { ...changeTo(findLongest(confirmed)), confirmedBy: confirmed[0].node };
+  if (confirmed[0] !== undefined) return { ...changeTo(findLongest(confirmed)), confirmedBy: confirmed[0].node };
 
   if (current === undefined) {
     // A voter that has not reported may have been running without a limit, which leaves no record.
-    const needsAllReports = canRecord && unlimited !== undefined;
+    const needsAllReports = unlimited !== undefined;
     const canDecide = needsAllReports ? hasAllReports : isSufficient(reports.map(({ node }) => node));
     return canDecide ? changeTo(longest) : recorded;
   }

@@ -7,7 +7,6 @@ import type { Logger } from '../../common/logger.ts';
 import type { LeaderSetting, LeaderSettings } from '../../common/safety-policy.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { getVoterSets, listVoters } from '../../raft/configuration.ts';
-import { type FormatRange, minFormatLevelForRetentionPolicy } from '../../raft/format-level.ts';
 import { getQuorumSize } from '../../raft/quorum.ts';
 import { type NodeId, type QueryRule, type ReplicaId, type RetentionRecord, toNodeId } from '../../raft/types.ts';
 import { getClusterEpoch } from '../../store/epoch.ts';
@@ -37,7 +36,6 @@ export interface SharedSettingsOptions {
   readonly self: ReplicaId;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly formats: FormatRange;
   /** This node's flags. `archiveRetention` is null without `--archive`. */
   readonly retention: RetentionLimits;
   readonly archiveRetention: ArchiveRetention | null;
@@ -45,7 +43,7 @@ export interface SharedSettingsOptions {
   readonly getPolicyFlags: () => PolicyFlags;
   readonly log: Pick<BlockLog, 'clusterId'>;
   readonly metadata: Pick<LogMetadataTracker, 'current'>;
-  readonly replica: Pick<Replica, 'status' | 'configuration'>;
+  readonly replica: Pick<Replica, 'configuration'>;
   readonly peers: Pick<PeerRegistry, 'get'>;
 }
 
@@ -90,14 +88,9 @@ export class SharedSettings {
     });
   }
 
-  /** A node that is limited to an older format level acts on its own flags, like the releases of that level. */
-  get #isStandalone(): boolean {
-    return this.#options.formats.newest < minFormatLevelForRetentionPolicy;
-  }
-
   /** What this node reports to its peers. */
-  get report(): SettingsReport | null {
-    return this.#isStandalone ? null : { retention: this.#flags, leader: this.#options.getLeaderSettings() };
+  get report(): SettingsReport {
+    return { retention: this.#flags, leader: this.#options.getLeaderSettings() };
   }
 
   /** The limits of the log that are in force. A limit on which too few voters have reported is null. */
@@ -126,12 +119,11 @@ export class SharedSettings {
   /** The record that the leader should commit, or null if there is none. */
   get plannedRecord(): RetentionRecord | null {
     const { planned } = this.#evaluation;
-    return this.#canRecord && Object.values(planned).some(({ version }) => version > 0) ? planned : null;
+    return Object.values(planned).some(({ version }) => version > 0) ? planned : null;
   }
 
   /** The cutoffs of the other voters for this size limit, or null unless they form a quorum with this node. */
   listSizeCutoffs(limitBytes: number): readonly SizeCutoff[] | null {
-    if (this.#isStandalone) return [];
     const voters = this.#evaluation.voters.filter(({ sizeCutoff }) => sizeCutoff?.limitBytes === limitBytes);
     const isQuorum = this.#isQuorum([toNodeId(this.#options.self), ...voters.map(({ node }) => node)]);
     return isQuorum ? voters.flatMap(({ sizeCutoff }) => sizeCutoff ?? []) : null;
@@ -139,10 +131,10 @@ export class SharedSettings {
 
   get disagreements(): Disagreement[] {
     const { voters, inForce } = this.#evaluation;
-    return listDisagreements(voters, inForce, this.#canRecord);
+    return listDisagreements(voters, inForce);
   }
 
-  /** Whether every connected voter has reported this node's value. One that runs 1.0.0 reports none, so it has not. */
+  /** Whether every connected voter has reported this node's value. */
   hasConnectedAgreement(setting: LeaderSetting): boolean {
     const { self, clock, peers, replica, getLeaderSettings } = this.#options;
     return listVoters(replica.configuration.configuration).every((voter) => {
@@ -169,10 +161,6 @@ export class SharedSettings {
     }
   }
 
-  get #canRecord(): boolean {
-    return this.#options.replica.status.formatLevel >= minFormatLevelForRetentionPolicy;
-  }
-
   #isQuorum(nodes: readonly NodeId[]): boolean {
     return getVoterSets(this.#options.replica.configuration.configuration).every(
       (voters) => voters.filter((voter) => nodes.includes(toNodeId(voter))).length >= getQuorumSize(voters.length),
@@ -180,16 +168,14 @@ export class SharedSettings {
   }
 
   get #evaluation(): Evaluation {
-    const { self, metadata, log, replica } = this.#options;
+    const { metadata, log, replica } = this.#options;
     const state = metadata.current.policy;
     if (this.#cachedEvaluation !== null && this.#cachedEvaluation.state === state) return this.#cachedEvaluation;
     const stored = state?.retention ?? emptyRetentionRecord;
     const record = state?.epoch === getClusterEpoch(log.clusterId ?? '') ? stored : withoutRetentionValues(stored);
-    const replicas = this.#isStandalone ? [self] : listVoters(replica.configuration.configuration);
-    const voters = replicas.map((voter) => this.#describeVoter(voter));
+    const voters = listVoters(replica.configuration.configuration).map((voter) => this.#describeVoter(voter));
     const planned = planRetentionRecord(record, {
       voters,
-      canRecord: this.#canRecord,
       isSufficient: (nodes) => this.#isQuorum(nodes) && !voters.some(({ isAwaited }) => isAwaited),
     });
     return (this.#cachedEvaluation = { state, voters, planned, inForce: getRetentionInForce(record, planned) });
@@ -214,9 +200,8 @@ export class SharedSettings {
     const peer = peers.get(node);
     if (peer?.hello.replica !== voter) return unreported;
     const { hello, connected, report } = peer;
-    const policy = report?.timestamp?.boot === hello.boot ? report.policy : undefined;
-    if (policy?.settings === undefined)
-      return { ...unreported, isAwaited: connected && hello.formats.newest >= minFormatLevelForRetentionPolicy };
+    const policy = report?.timestamp.boot === hello.boot ? report.policy : undefined;
+    if (policy === undefined) return { ...unreported, isAwaited: connected };
     return {
       node,
       flags: policy.settings.retention,

@@ -12,7 +12,6 @@ import { BatchDelayEstimator } from '../../platform/batch-delay-estimator.ts';
 import { BoundedCache } from '../../platform/bounded-cache.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Codec } from '../../platform/codec.ts';
-import { minFormatLevelForMergedBlocks } from '../../raft/format-level.ts';
 import type { Proposal } from '../../raft/options.ts';
 import type { Raft } from '../../raft/raft.ts';
 import { type LogIndex, toNodeId, type LocalPosition, type ReplicaId, type Term } from '../../raft/types.ts';
@@ -37,7 +36,7 @@ export interface ReceivedBlock {
 
 export interface InboxOptions {
   readonly self: ReplicaId;
-  readonly core: Pick<Raft, 'role' | 'leader' | 'term' | 'commit' | 'last' | 'formatLevel' | 'propose'>;
+  readonly core: Pick<Raft, 'role' | 'leader' | 'term' | 'commit' | 'last' | 'propose'>;
   readonly link: Pick<PeerLink, 'send' | 'trackBulk'>;
   readonly clock: Clock;
   readonly codec: Codec;
@@ -219,12 +218,11 @@ export class Inbox {
 
   /** Merges small blocks into one entry. Otherwise creates one entry per block. */
   #toProposals(blocks: readonly ReceivedBlock[]): readonly Proposal[] {
-    const { formatLevel } = this.#options.core;
     const payloads = blocks.map(({ payload }) => payload);
     const senders = blocks.map(({ sender }) => sender);
     // Local blocks are never merged, because they must keep their IDs and order (rule H2).
     const canMerge = blocks.length > 1 && blocks.every(({ after }) => after === undefined);
-    const merged = canMerge && formatLevel >= minFormatLevelForMergedBlocks ? this.#merger.merge(payloads) : null;
+    const merged = canMerge ? this.#merger.merge(payloads) : null;
     if (merged !== null) return [{ kind: 'block', payload: merged, payloadHash: hashPayload(merged), senders }];
     return blocks.map(({ payload, sender }) => ({
       kind: 'block',

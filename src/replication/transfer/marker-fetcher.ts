@@ -7,7 +7,6 @@ import type { Logger } from '../../common/logger.ts';
 import { BackgroundJob } from '../../platform/background-job.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { waitUntil } from '../../platform/timers.ts';
-import { minFormatLevelForStateTransfer } from '../../raft/format-level.ts';
 import { asIndex, type NodeId, type ReplicaId, toNodeId } from '../../raft/types.ts';
 import { ExpiryMarkers } from '../../store/index/expiry-markers.ts';
 import { postingBucketCount } from '../../store/index/postings.ts';
@@ -88,10 +87,8 @@ export class MarkerFetcher {
 
   /** A trace whose first stored block is at or below this index may be partly expired without having a marker. */
   get unmarkedThrough(): number {
-    const { index, replica, transferClient } = this.#options;
+    const { index } = this.#options;
     if (!index.lacksMarkers) return 0;
-    // Older releases keep no markers, so there is nothing to wait for until the upgrade is complete.
-    if (replica.status.formatLevel < minFormatLevelForStateTransfer && transferClient.donors.length === 0) return 0;
     if (this.#generation !== index.generation) return Infinity;
     return this.#hasAskedAllVoters ? 0 : this.#caughtUpIndex;
   }

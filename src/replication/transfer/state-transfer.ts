@@ -14,7 +14,6 @@ import type { SpaceLevel } from '../../platform/disk-space.ts';
 import type { KeyValueStore } from '../../platform/key-value.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { Sleeper } from '../../platform/timers.ts';
-import { type FormatRange, minFormatLevelForStateTransfer } from '../../raft/format-level.ts';
 import { asIndex, emptyLog, type NodeId, type ReplicaId } from '../../raft/types.ts';
 import type { FlushRecord } from '../../store/index/index-records.ts';
 import { indexStoreName } from '../../store/index/trace-indexer.ts';
@@ -31,7 +30,6 @@ export interface StateTransferOptions extends LogImporterOptions {
   readonly logger: Logger;
   readonly limits: Pick<Limits, 'transferTimeoutMs'>;
   readonly self: ReplicaId;
-  readonly formats: FormatRange;
   readonly packAfterMs: number | null;
   readonly diskMonitor: { readonly level: SpaceLevel };
   readonly peers: Pick<PeerRegistry, 'connected'>;
@@ -42,11 +40,11 @@ const retryDelayMs = 100;
 const logIntervalMs = 10_000;
 
 /** A replica in term 0 has never voted or acknowledged, so no quorum depends on it unless it is an initial voter. */
-export function needsStateTransfer({ log, hardState, self, formats, packAfterMs }: StateTransferOptions): boolean {
+export function needsStateTransfer({ log, hardState, self, packAfterMs }: StateTransferOptions): boolean {
   if (hardState.state?.isTransferring === true) return true;
   const isNew = hardState.state?.term === emptyLog.term && log.last.index === emptyLog.index;
   const isInitialVoter = log.configuration?.voters.includes(self) === true;
-  return isNew && !isInitialVoter && packAfterMs !== null && formats.newest >= minFormatLevelForStateTransfer;
+  return isNew && !isInitialVoter && packAfterMs !== null;
 }
 
 export class StateTransfer {
@@ -130,7 +128,7 @@ export class StateTransfer {
         await this.#sleeper.sleep(retryDelayMs);
       }
     }
-    // It is not a failure if the cluster has no packs, or runs an older release.
+    // It is not a failure if the cluster has no packs, or is behind the upgrade barrier.
     if (this.#attempt !== null || this.#target !== null) throw lastError ?? new Error('no member can serve as a donor');
   }
 

@@ -7,18 +7,19 @@ import type { Limits } from '../../common/limits.ts';
 import { sha256Hex } from '../../platform/digest.ts';
 import type { Platform } from '../../platform/platform.ts';
 import { Sleeper } from '../../platform/timers.ts';
-import { minFormatLevelForStateTransfer } from '../../raft/format-level.ts';
 import type { BootId, NodeId } from '../../raft/types.ts';
 import { CorruptionError } from '../../store/storage-errors.ts';
 import type { PeerRegistry } from '../membership/peers.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
 import type { PeerMessage, TransferRequest, Transport } from '../transport/transport.ts';
+import type { UpgradeBarrier } from '../upgrade/barrier.ts';
 import { type Chunk, decodeChunk } from './chunk.ts';
 
 export interface TransferClientOptions {
   readonly platform: Pick<Platform, 'clock'>;
   readonly limits: Pick<Limits, 'transferTimeoutMs'>;
   readonly bootId: BootId;
+  readonly barrier: Pick<UpgradeBarrier, 'hasPassed'>;
   readonly link: PeerLink;
   readonly transport: Pick<Transport, 'getReceivedBulkBytes'>;
   readonly peers: Pick<PeerRegistry, 'connected' | 'get'>;
@@ -55,10 +56,10 @@ export class TransferClient {
 
   /** The connected peers that can serve requests. The leader comes last, because it is the busiest. */
   get donors(): readonly NodeId[] {
-    const { peers } = this.#options;
-    const isLeader = (node: NodeId): boolean => peers.get(node)?.report?.vitals?.leadsSinceMs != null;
+    const { barrier, peers } = this.#options;
+    const isLeader = (node: NodeId): boolean => peers.get(node)?.report?.vitals.leadsSinceMs != null;
     return peers.connected
-      .filter(({ founded, formatLevel }) => founded && (formatLevel ?? 0) >= minFormatLevelForStateTransfer)
+      .filter((hello) => hello.founded && barrier.hasPassed(hello))
       .map(({ node }) => node)
       .toSorted((a, b) => Number(isLeader(a)) - Number(isLeader(b)));
   }

@@ -49,7 +49,10 @@ export const longString = boundedString(maxLongStringLength);
 export const truncateLongString = (text: string): string =>
   text.length <= maxLongStringLength ? text : `${text.slice(0, maxLongStringLength - 1).toWellFormed()}…`;
 
-/** How a node identifies itself when a connection opens (rule B3 in docs/protocol.md). */
+/**
+ * How a node identifies itself when a connection opens (rule B3 in docs/protocol.md). The hello of every release must
+ * parse, so that a peer that is too old gets a rejection that names the upgrade step.
+ */
 export type Hello = Read<typeof hello>;
 export const hello = shape({
   /** The sender's `protocolVersion`. A peer with a different version is rejected. */
@@ -80,7 +83,7 @@ export const hello = shape({
   maxFormatLevel: optional(wholeNumber),
   /** The cluster's format level as the node last saw it. Null while the data directory is empty. */
   formatLevel: nullable(wholeNumber),
-  /** The node's `--mode` flag. Null if it is not set, or if the node runs Quorate 0.2 (rule H13). */
+  /** The node's `--mode` flag. Null if it is not set (rule H13). */
   mode: withDefault(nullable(oneOf(modes)), null),
 });
 
@@ -92,7 +95,7 @@ const bootstrapRecord = shape({
   /** The initial format level, which all initial voters could read (rule B4). */
   formatLevel: wholeNumber,
   /** The initial mode epoch: 0 for CP, 1 for AP (rule H9). */
-  modeEpoch: withDefault(wholeNumber, 0),
+  modeEpoch: wholeNumber,
 });
 
 /** A membership change requested by an operator. It uses node IDs, which the leader resolves to incarnations. */
@@ -142,7 +145,7 @@ export type ArchiveChange = Read<typeof archiveChange>;
 const archiveChange = variants('what', {
   skip: { expected: logIndex },
   stop: { expected: logIndex },
-  /** `tenant` is absent for the default tenant. Any other tenant requires format level 9. */
+  /** `tenant` is absent for the default tenant. */
   hold: { traceId: shortString, tenant: optional(shortString), ticket: longString, by: longString, seen: logIndex },
   release: { traceId: shortString, tenant: optional(shortString), ticket: nullable(longString) },
   /** Makes this cluster the archive's owner. See the `take-over` record in src/store/log/archive-record.ts. */
@@ -204,8 +207,7 @@ const nodeStats = shape({
   leadsSinceMs: nullable(wholeNumber),
   /** A histogram of the acknowledgement latencies of the last `overMs`. See src/replication/membership/ack-times.ts. */
   acks: shape({ overMs: wholeNumber, counts: list(wholeNumber, maxAckBuckets) }),
-  /** Null from an older node. */
-  droppedLogRecords: withDefault(nullable(wholeNumber), null),
+  droppedLogRecords: wholeNumber,
   /** On the leader, how long a sampled write took to be committed, and to become durable on each node. */
   write: nullable(
     shape({ index: logIndex, committedMicros: wholeNumber, onDiskMicros: dictionary(nodeId, wholeNumber) }),
@@ -229,10 +231,9 @@ const policyReport = shape({
   recorded: nullable(shape({ policy: safetyPolicy, versions: policyVersions })),
   /** The `policy` entry that the node's hard state refers to, or 0. */
   durableIndex: logIndex,
-  /** Whether a block that the node built below the format level for policies could still reach the log (rule SP4). */
+  /** Whether a block that the node built before the upgrade could still reach the log (rule SP4). */
   hasPreUpgradeBlocks: boolean,
-  /** Absent from a release that cannot read format level 13 (rule SP7). */
-  settings: optional(settingsReport),
+  settings: settingsReport,
   /** The entries up to `through` exceed `limitBytes` in the node's log, which ends at `applied` (rule SP8). */
   sizeCutoff: optional(shape({ limitBytes: wholeNumber, through: logIndex, applied: logIndex })),
 });
@@ -401,7 +402,7 @@ export const peerMessage = variants('kind', {
   'hand-over': { id: shortString, to: nullable(nodeId) },
   /** The leadership transfer failed. Success needs no response, because every node observes the new leader. */
   'not-handed-over': { id: shortString, code: oneOf(transferErrorCodes), reason: longString },
-  /** A node's status, broadcast a few times per second. Older releases omit the optional and defaulted fields. */
+  /** A node's status, broadcast a few times per second. */
   report: {
     applied: logIndex,
     ready: boolean,
@@ -416,20 +417,19 @@ export const peerMessage = variants('kind', {
     /** The node's wall clock (rule E3). */
     clockMs: wholeNumber,
     /** The mode epoch in the node's hard state. */
-    modeEpoch: withDefault(wholeNumber, 0),
+    modeEpoch: wholeNumber,
     /** Whether the node currently acknowledges exports from its local log (rule H6). */
-    acksEarly: withDefault(boolean, false),
+    acksEarly: boolean,
     /** The spans that the node has acknowledged but not yet replicated. */
-    uncopied: withDefault(unreplicatedSpans, noUnreplicatedSpans),
+    uncopied: unreplicatedSpans,
     /** Whether the node holds a stop permit, and may therefore stop at any moment. */
-    mayStop: withDefault(boolean, false),
-    /** The node's statistics, or null if the sender's release does not report them. */
-    vitals: withDefault(nullable(nodeStats), null),
+    mayStop: boolean,
+    vitals: nodeStats,
     /** How far the node has purged deleted traces from its files. */
-    clean: withDefault(purgeStatus, unknownPurgeStatus),
+    clean: purgeStatus,
     /** The commit index in the node's hard state, which survives a restart. */
-    committed: withDefault(logIndex, emptyLog.index),
-    /** The object keys of the newest archive files that the node has found to be faulty. Older nodes ignore them. */
+    committed: logIndex,
+    /** The object keys of the newest archive files that the node has found to be faulty. */
     faultyFiles: optional(list(string)),
     /** Present while the node copies its data from a donor. */
     stateTransfer: optional(transferProgress),
@@ -437,20 +437,20 @@ export const peerMessage = variants('kind', {
     waiting: optional(longString),
     /** Present while pending work makes no progress (rule G7). */
     isStalled: optional(boolean),
-    /** Absent if there are none, or if the sender's release does not report them. */
+    /** Absent if there are none. */
     brokenLinks: optional(list(brokenLink)),
     /** The leader that the node follows, which may be itself. */
     leader: optional(nodeId),
     /** The index of the node's committed configuration, if that does not list the receiver. */
     unlistedAt: optional(logIndex),
     /** When the report was created. */
-    timestamp: optional(timestamp),
+    timestamp,
     /**
      * The timestamp of the last report that the sender got from the receiver. As with TCP timestamps, this proves that
      * the report was created after that time, however long it was in transit (rule H11).
      */
     echo: optional(timestamp),
-    /** Sent only to peers that support policies. It travels in the frame body, because rules can be long. */
+    /** Absent until the node's replica is running. It travels in the frame body, because rules can be long. */
     policy: optional(policyReport),
   },
 });

@@ -269,17 +269,6 @@ describe('mode switch', () => {
     expect(await readSpanNames(cluster, n1, [1])).toEqual([text]);
     await started;
   });
-
-  test('to AP is rejected while a member runs an old version', async () => {
-    const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
-    const [n1, , n3] = cluster.nodes;
-    n3.formats = { oldest: 1, newest: 1 };
-    await cluster.start(...cluster.nodes);
-    await cluster.waitUntilCaughtUp();
-    expect(await describeRejection(switchTo(cluster, n1, 'ap'))).toBe(
-      'conflict: ap mode requires Quorate 0.3 or newer on every member: check their versions with `quorate cluster status` and upgrade them first',
-    );
-  });
 });
 
 describe('--mode', () => {

@@ -2,17 +2,14 @@
 import { expect, test, vi } from 'vitest';
 import type { FileFault } from '../../../src/common/archive-faults.ts';
 import { silentLogger } from '../../../src/common/logger.ts';
-import { minFormatLevelForFaultRecords } from '../../../src/raft/format-level.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import { KnownFaults } from '../../../src/replication/maintenance/known-faults.ts';
-import type { HardStateFile } from '../../../src/store/log/hard-state.ts';
 import { SimulatedMachine } from '../../store/simulated-machine.ts';
 
 async function restart(machine: SimulatedMachine, corruptIndexes: readonly number[] = []) {
   machine.crash('power');
   const logReader = { corruptIndexes: corruptIndexes.map(asIndex), reportCorruption: vi.fn<() => void>() };
-  const hardState = { state: { formatLevel: minFormatLevelForFaultRecords } } as HardStateFile;
-  const faults = new KnownFaults({ disk: machine.platform.disk, hardState, logReader, logger: silentLogger });
+  const faults = new KnownFaults({ disk: machine.platform.disk, logReader, logger: silentLogger });
   await machine.wait(faults.load());
   return { faults, logReader };
 }

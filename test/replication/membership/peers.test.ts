@@ -44,7 +44,6 @@ test.each([
   ['echoes a timestamp', { timestamp, echo: ownTimestamp }, 40],
   ['echoes nothing yet', { timestamp }, -Infinity],
   ['echoes an earlier boot', { timestamp, echo: { ...ownTimestamp, boot: asBootId('earlier') } }, -Infinity],
-  ['comes from a release without timestamps', {}, 100],
 ])('computes the earliest possible creation time of a report that %s', (_, fields, expectedMs) => {
   let monotonicMs = 100;
   const peers = createRegistry(() => monotonicMs);
@@ -69,8 +68,6 @@ test.each([
   ['accepts', 'echoes nothing, soon after startup', { timestamp }, 1_100],
   ['discards', 'echoes nothing, long after startup', { timestamp }, 1_101],
   ['discards', 'echoes an earlier boot', echoing(4_999, asBootId('earlier')), 5_000],
-  ['accepts', 'has no timestamp, and closely follows another', {}, 1_500],
-  ['discards', 'has no timestamp, and follows a long silence', {}, 1_501],
 ])('%s the clock reading of a report that %s', (outcome, _, fields, arrivalMs) => {
   let monotonicMs = 100;
   const peers = createRegistry(() => monotonicMs);

@@ -3,8 +3,8 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { accessSettings } from '../../../src/common/safety-policy.ts';
 import { Replica } from '../../../src/replication/replica/replica.ts';
 import { Redactor } from '../../../src/otlp/redaction/redactor.ts';
-import { minFormatLevelForPolicy, supportedFormatLevels } from '../../../src/raft/format-level.ts';
-import { modes, type PolicyRecord } from '../../../src/raft/types.ts';
+import { supportedFormatLevels } from '../../../src/raft/format-level.ts';
+import { entryKinds, modes, type PolicyRecord } from '../../../src/raft/types.ts';
 import type { PolicyOptions } from '../../../src/service/policy-flags.ts';
 import { type ClusterNode, StoreCluster, type StoreClusterOptions } from '../../service/store-cluster.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
@@ -138,14 +138,16 @@ test('the policy applies from startup after its entry was packed and the index w
 });
 
 test('an upgrade records the rules of the older spans, and later changes keep them', async () => {
-  const formats = { ...supportedFormatLevels, newest: minFormatLevelForPolicy - 1 };
+  const formats = { ...supportedFormatLevels, newest: entryKinds.policy.formatLevel - 1 };
   const { cluster, nodes, write, restart } = await setUp({ formats, policy: withKey('first') });
+  await write(nodes[0]);
   for (const node of nodes) {
     expect(getRecord(node)?.preUpgradeRedactions).toBeNull();
+    node.crash();
     node.formats = supportedFormatLevels;
-    await restart(node, withKey('first'));
-    for (const writer of nodes) await write(writer);
   }
+  for (const node of nodes) await restart(node, withKey('first'));
+  for (const writer of nodes) await write(writer);
   const firstRules = getRecord(nodes[0])?.policy.redaction;
   for (const node of nodes) await restart(node, withKey('second', 'redaction:1'));
   expect(getRecord(nodes[0])).toMatchObject({ versions: { redaction: 2 }, preUpgradeRedactions: [firstRules] });
@@ -153,7 +155,7 @@ test('an upgrade records the rules of the older spans, and later changes keep th
 });
 
 test('the end of the older spans is recorded only after all local logs have replicated theirs', async () => {
-  const formats = { ...supportedFormatLevels, newest: minFormatLevelForPolicy - 1 };
+  const formats = { ...supportedFormatLevels, newest: entryKinds.policy.formatLevel - 1 };
   const { cluster, nodes, write, restart } = await setUp({ formats, mode: 'ap' });
   for (const node of nodes.slice(1)) node.crash();
   await write(nodes[0]);

@@ -3,11 +3,6 @@ import { describe, expect, test, vi } from 'vitest';
 import { formatDisagreement } from '../../../src/api/admin/disagreement-status.ts';
 import type { RetentionLimits } from '../../../src/common/limits.ts';
 import { dayMs } from '../../../src/common/units.ts';
-import {
-  minFormatLevelForPolicy,
-  minFormatLevelForQueryRules,
-  supportedFormatLevels,
-} from '../../../src/raft/format-level.ts';
 import { asNodeId, modes, type QueryRule } from '../../../src/raft/types.ts';
 import { restoreBackup } from '../../../src/recovery/restore-backup.ts';
 import type { ArchiveSettings } from '../../../src/store/log/archive-record.ts';
@@ -23,7 +18,6 @@ const unlimited: RetentionLimits = { ageMs: null, bytes: null };
 const week: RetentionLimits = { ageMs: 7 * dayMs, bytes: 1e9 };
 const shortAge: RetentionLimits = { ...week, ageMs: 2_000 };
 const shortSize: RetentionLimits = { ...week, bytes: 300 };
-const olderRelease: Flags = { formats: { ...supportedFormatLevels, newest: minFormatLevelForPolicy } };
 
 const confirming = (...policyConfirmations: string[]): Flags => ({ policy: { policyConfirmations } });
 const getRetention = (node: ClusterNode): RetentionLimits | undefined => node.runningStore.cluster.settings?.retention;
@@ -94,23 +88,6 @@ describe.each([
 
     await restart(n2, confirming(`${setting}:${version}`));
     expect(await isKeptUnder(n1)).toBe(false);
-  });
-
-  test('on the first upgraded node expires nothing, and retention resumes with the second', async () => {
-    const { nodes, restart, isKeptUnder } = await setUp({ ...olderRelease, retention: week });
-    const [n1, n2] = nodes;
-    await restart(n1, { formats: supportedFormatLevels, retention });
-    expect(await isKeptUnder(n1)).toBe(true);
-    expect(listDisagreements(n1)).toContainEqual(
-      expect.objectContaining({ setting, inForce: null, confirmation: null }),
-    );
-    await restart(n2, { formats: supportedFormatLevels });
-    expect(await isKeptUnder(n1)).toBe(true);
-    expect(getRetention(n1)).toEqual(week);
-
-    await restart(n2, { retention });
-    expect(await isKeptUnder(n1)).toBe(false);
-    expect(n1.runningStore.cluster.policy?.record.retention).toBeUndefined();
   });
 });
 
@@ -236,14 +213,11 @@ describe('archive', () => {
     expect(listPeriods()).toEqual(['keep=400d', 'keep=4d']);
   });
 
-  test.each([
-    ['get --archive', false],
-    ['are upgraded', true],
-  ])('the rules of the first node do not apply before the others %s', async (_, isUpgrade) => {
+  test('the rules of the first node do not apply before the others get --archive', async () => {
     const { withSettings, listPeriods } = createArchive();
-    const { nodes, restart, isKeptUnder } = await setUp(isUpgrade ? { ...olderRelease, ...withSettings(400) } : {});
+    const { nodes, restart, isKeptUnder } = await setUp({});
     for (const [position, node] of nodes.entries()) {
-      await restart(node, { formats: supportedFormatLevels, ...withSettings(position === 0 ? 4 : 400) });
+      await restart(node, withSettings(position === 0 ? 4 : 400));
       await isKeptUnder(nodes[0]);
     }
     expect(listPeriods()).toEqual(['keep=400d']);
@@ -293,20 +267,6 @@ describe('archive', () => {
         await isKeptUnder(nodes[0]);
         expect([listApplied().at(-1), listDisagreements(nodes[0])]).toEqual([[rule], []]);
       }
-    });
-
-    test('nothing is archived while a member is too old to apply the rules', async () => {
-      const { withRules, listApplied } = createArchiveWithRules();
-      const formats = { ...supportedFormatLevels, newest: minFormatLevelForQueryRules - 1 };
-      const { nodes, restart, isKeptUnder } = await setUp(({ id }) =>
-        id === 'n3' ? { formats } : withRules(payments),
-      );
-      await isKeptUnder(nodes[0]);
-      expect(listApplied()).toEqual([]);
-      expect(nodes[0].runningStore.archive.status?.failure).toContain('upgrade all members');
-      await restart(nodes[2], { ...withRules(payments), formats: supportedFormatLevels });
-      for (let round = 0; round < 3; round += 1) await isKeptUnder(nodes[0]);
-      expect(listApplied()[0]).toEqual([payments]);
     });
   });
 

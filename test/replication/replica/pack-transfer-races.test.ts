@@ -95,6 +95,7 @@ test('entries that expire during the transfer do not return on the new node', as
   const transfer = await pauseTransfer();
   const { cluster, leader, other, resume } = transfer;
   cluster.retention = { ageMs: null, bytes: 2_500 };
+  other.policy = { policyConfirmations: ['retention-bytes:0'] };
   await cluster.scheduler.complete(other.stop());
   await cluster.start(other);
   await cluster.runUntil(() => other.runningStore.ready);

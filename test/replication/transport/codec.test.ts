@@ -80,11 +80,6 @@ describe('messages', () => {
     );
   });
 
-  it('decodes a report from Quorate 0.2, which has fewer fields', () => {
-    const { modeEpoch: _0, acksEarly: _1, uncopied: _2, vitals: _3, ...oldReport } = makeReport();
-    expect(decodeMessage(makeFrame(oldReport))).toEqual(makeReport());
-  });
-
   it('rejects a log base with a malformed hash or replica ID', () => {
     const position = { index: asIndex(1), term: asTerm(1), hash: zeroHash };
     const base = { position, timeMs: 0, configurationIndex: asIndex(0), formatLevel: 1 };

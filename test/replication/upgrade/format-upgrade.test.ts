@@ -104,6 +104,42 @@ test('an old node holds the cluster at level 16 until it is upgraded, and then c
   await cluster.waitUntilCaughtUp();
 });
 
+test('--max-format-level on one voter keeps a new cluster at that level, until the flag is removed', async () => {
+  const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
+  const [n1, n2, n3] = cluster.nodes;
+  n2.maxFormatLevel = 16;
+  await cluster.start(n1, n2, n3);
+  await cluster.waitUntilCaughtUp();
+  await cluster.write(n1, [1]);
+  expect(n3.runningStore.cluster.status.members.map(({ maxFormatLevel }) => maxFormatLevel)).toEqual([
+    undefined,
+    16,
+    undefined,
+  ]);
+  // The level must not rise while that voter is down, or for a node that the others have not seen with the flag.
+  for (const node of cluster.nodes) node.crash();
+  await cluster.start(n1, n3);
+  await cluster.runFor(5_000);
+  expect(getLevels(cluster)).toEqual([16, undefined, 16]);
+  for (const node of cluster.nodes) {
+    node.crash();
+    node.formats = oldFormats;
+  }
+  await cluster.start(n1, n2, n3);
+  await cluster.waitUntilCaughtUp();
+  expect(await cluster.readSpanNames(n3, 1)).toEqual(['span of 1']);
+
+  for (const node of cluster.nodes) {
+    node.crash();
+    Object.assign(node, { formats: newFormats, maxFormatLevel: null });
+  }
+  await cluster.start(n1, n2, n3);
+  await cluster.runUntil(() => getLevels(cluster).every((level) => level === 17));
+  await cluster.scheduler.complete(n2.stop());
+  n2.maxFormatLevel = 16;
+  await expect(cluster.start(n2)).rejects.toThrow('format level 17');
+});
+
 test('a node that lost its disk at level 16 and returns upgraded rejoins, and the level is raised', async () => {
   const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
   const [n1, n2, n3] = cluster.nodes;

@@ -34,6 +34,10 @@ export const member = schemaFor<Cluster['status']['members'][number]>()(
     peer: [string, 'Its address for other nodes.'],
     http: [string.nullable(), 'Its HTTP address.'],
     version: [string.nullable(), 'The release that it ran when it was last connected.'],
+    maxFormatLevel: [
+      integer.optional(),
+      "Its `--max-format-level`, above which the cluster's format level does not rise. Absent without that flag.",
+    ],
     role: [z.enum(['leader', 'follower', 'unknown']), 'Its Raft role.'],
     voter: [boolean, 'Whether it votes.'],
     learner: [boolean, 'Whether it is a learner, which becomes a voter once it has caught up.'],

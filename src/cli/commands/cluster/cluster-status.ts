@@ -128,6 +128,16 @@ function formatVersions(members: readonly MemberStatus[]): string {
   return versions.length === 0 ? '' : `\n\nversions: ${versions.join(', ')}`;
 }
 
+/** Names the members that keep the format level from rising. */
+function formatLevelLimits(members: readonly MemberStatus[]): string {
+  const lines = members.flatMap(({ id, maxFormatLevel }) =>
+    maxFormatLevel === undefined
+      ? []
+      : `\n${id} keeps the format level at ${maxFormatLevel} with --max-format-level: restart it without the flag to allow a higher level`,
+  );
+  return lines.join('');
+}
+
 /** Lists the spans that exist on only one disk. A disconnected node may have more than it last reported. */
 function renderUnreplicated({ mode, members, unsettled: undrainedIds = [] }: ClusterStatus): string {
   const lines = members.flatMap((member) => {
@@ -212,7 +222,7 @@ function renderStatus(status: ClusterStatus, reports: ReadonlyMap<string, Cluste
     archive === null ? '' : `\n\n${formatArchiveStatus(archive)}${describeArchiveSettingsMismatch(reports)}`;
   const droppedRecords = describeDroppedRecords(status.members);
   const droppedSection = droppedRecords === null ? '' : `\n\n${droppedRecords}`;
-  const details = `${unreplicated}${droppedSection}${formatVersions(status.members)}${renderPolicy(status)}${retention}${archiveSection}${renderBackups(status)}${transferSection}${joinRequestLines.join('')}`;
+  const details = `${unreplicated}${droppedSection}${formatVersions(status.members)}${formatLevelLimits(status.members)}${renderPolicy(status)}${retention}${archiveSection}${renderBackups(status)}${transferSection}${joinRequestLines.join('')}`;
   return `${headline}, ${reportedBy}${jointSuffix}\n\n${table}${renderProblems(status, reports)}\n\n${health}${packingSection}${details}`;
 }
 

@@ -1,7 +1,6 @@
 /** Formats the progress of packing for `quorate cluster status`. */
 import { formatBytes } from '../../../common/format.ts';
 import { formatDurationFlag } from '../../../config/flag-values.ts';
-import { minFormatLevelForPacks } from '../../../raft/format-level.ts';
 import type { PackingStatus } from '../../../replication/maintenance/packer.ts';
 import { formatTable } from '../../output/table.ts';
 
@@ -40,6 +39,6 @@ function formatColumns(packing: PackingStatus): string[] {
 }
 
 function formatState({ state, afterMs }: PackingStatus): string {
-  if (state === 'waiting') return `waiting for format level ${minFormatLevelForPacks}`;
+  if (state === 'waiting') return 'waiting for the format upgrade';
   return state === 'on' && afterMs !== null ? `after ${formatDurationFlag(afterMs)}` : state;
 }

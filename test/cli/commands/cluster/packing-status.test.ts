@@ -27,7 +27,7 @@ test('shows the progress of each node, including nodes that do not report it', (
     ['n1', 'after 5m', '3100', '1.2 GB', '3.6 GB', '0 bytes', '100%'],
     ['n2', 'after 5m', '3100', '1.2 GB', '3.6 GB', '500 bytes', '99%'],
     ['n3', 'off', '3100', '1.2 GB', '3.6 GB', '-', '-'],
-    ['n4', 'waiting for format level 7', '0', '0 bytes', '0 bytes', '5.0 GB', '0%'],
+    ['n4', 'waiting for the format upgrade', '0', '0 bytes', '0 bytes', '5.0 GB', '0%'],
     ['n5', '-', '-', '-', '-', '-', '-'],
   ]);
 });
