@@ -1,6 +1,6 @@
 /**
  * A minimal histogram for /metrics. It is updated on hot paths, such as every OTLP export request, so an observation
- * must be cheap: it takes less than 0.1 µs, compared with more than 1 µs in prom-client.
+ * must be cheap: it takes less than 0.1 µs, compared with more than 1 µs in the Prometheus client.
  */
 
 /** The buckets' upper bounds: OpenTelemetry's defaults for HTTP, preceded by two for disk latencies. */

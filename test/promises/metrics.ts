@@ -1,5 +1,5 @@
 /** Describes the metrics of a node or gateway, with their types and labels. */
-import { type Metric, Registry } from 'prom-client';
+import { type Metric, Registry } from '@prometheus-io/client';
 import { vi } from 'vitest';
 
 /**

@@ -1,5 +1,5 @@
 /** Prometheus metrics whose values are collected at scrape time, and labeled duration histograms. */
-import type { Metric, Registry } from 'prom-client';
+import type { Metric, Registry } from '@prometheus-io/client';
 import { latencyBucketsSeconds, findLatencyBucket, LatencyHistogram } from '../../platform/latency-histogram.ts';
 
 interface Series {

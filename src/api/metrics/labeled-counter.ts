@@ -1,5 +1,5 @@
-/** A counter for the path of every export. prom-client would validate, sort and concatenate the labels each time. */
-import type { Registry } from 'prom-client';
+/** A counter for the path of every export. The Prometheus client would validate, sort and concatenate the labels each time. */
+import type { Registry } from '@prometheus-io/client';
 import { registerMetric } from './histogram.ts';
 
 interface TrieNode {

@@ -1,10 +1,23 @@
 /** Serves `/metrics` in the Prometheus text format. */
 import type { FastifyInstance } from 'fastify';
-import { collectDefaultMetrics, Registry } from 'prom-client';
+import { collectDefaultMetrics, type Metric, Registry } from '@prometheus-io/client';
 import type { ServerOptions, StatusOptions } from '../api-options.ts';
 import { policyConflictMetric, registerNodeMetrics } from './node-metrics.ts';
 import { coalescePerTurn } from './coalesce.ts';
 import { authenticationSettings } from '../../common/safety-policy.ts';
+
+/**
+ * The standard metrics of this process. Their timers and observers cannot be stopped, and would keep the registry of a
+ * server, and so the whole server, in memory after it has closed.
+ */
+const processRegistry = new Registry();
+
+function registerProcessMetrics(registry: Registry): void {
+  if (processRegistry.getMetricsAsArray().length === 0)
+    collectDefaultMetrics({ register: processRegistry, eventLoopUtilizationTimeout: 1_000 });
+  for (const { name } of processRegistry.getMetricsAsArray())
+    registry.registerMetric(processRegistry.getSingleMetric(name) as Metric);
+}
 
 export async function metricsRoutes(server: FastifyInstance, options: StatusOptions): Promise<void> {
   const { cluster, metrics } = options;
@@ -25,7 +38,7 @@ export function serveMetrics(
   register: () => void,
 ): void {
   const { registry } = metrics;
-  collectDefaultMetrics({ register: registry });
+  registerProcessMetrics(registry);
   register();
   metrics.registerGauge(
     'quorate_admitted_bytes',

@@ -1,5 +1,5 @@
 /** The metrics registry of a server, with the request metrics that HTTP and gRPC share. */
-import { Gauge, type OpenMetricsContentType, Registry } from 'prom-client';
+import { Gauge, type OpenMetricsContentType, Registry } from '@prometheus-io/client';
 import type { ErrorCode, QuorateError } from '../../common/errors.ts';
 import type { OtlpEncoding } from '../../otlp/responses.ts';
 import { spanRejectionReasons, type SpanRejectionReason } from '../../otlp/span-limits.ts';

@@ -1,7 +1,7 @@
 /** The Prometheus metrics of `quorate backup --every`. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import { Counter, Gauge, Registry } from 'prom-client';
+import { Counter, Gauge, Registry } from '@prometheus-io/client';
 import { toError } from '../../common/errors.ts';
 import type { Address } from '../../platform/pipe.ts';
 import { toListenOptions } from '../../platform/real/listen-options.ts';

@@ -145,7 +145,7 @@ ${renderTable(['Metric', 'Sign of a problem'], keyRows)}
 
 ## Conventions
 
-Besides the metrics below, nodes and gateways report the standard \`process_*\` and \`nodejs_*\` metrics of prom-client, which cover CPU time, memory, file descriptors and garbage collection. An *export* is an OTLP request that sends spans or log records. A metric with labels may have no series until its first event. The histograms below have buckets from ${latencyBucketsSeconds[0]} to ${latencyBucketsSeconds.at(-1)} seconds.
+Besides the metrics below, nodes and gateways report the standard \`process_*\` and \`nodejs_*\` metrics of the Prometheus client, which cover CPU time, memory, file descriptors and garbage collection. An *export* is an OTLP request that sends spans or log records. A metric with labels may have no series until its first event. The histograms below have buckets from ${latencyBucketsSeconds[0]} to ${latencyBucketsSeconds.at(-1)} seconds.
 
 ${joinParagraphs([...paragraphs, renderFileMetrics()])}
 `;

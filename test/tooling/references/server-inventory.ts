@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { mock } from 'node:test';
 import { Client, StreamableHTTPClientTransport, type Tool } from '@modelcontextprotocol/client';
-import { Registry } from 'prom-client';
+import { Registry } from '@prometheus-io/client';
 import { allocatePort } from '../../../src/cli/dev/local-ports.ts';
 import type { MetricDescriptor } from '../../../src/api/metrics/histogram.ts';
 import { InProcessCluster } from '../../promises/in-process-cluster.ts';
@@ -42,7 +42,7 @@ export async function inspectServers(): Promise<ServerInventory> {
   }
 }
 
-/** The types of prom-client omit `labelNames`, and declare `type` as a number. */
+/** The types of the Prometheus client omit `labelNames`, and declare `type` as a number. */
 export const listRegisteredMetrics = (registry: Registry): MetricDescriptor[] =>
   registry.getMetricsAsArray() as unknown as MetricDescriptor[];
 
