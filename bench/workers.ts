@@ -55,8 +55,8 @@ async function measureCpuUs(node: LocalNode, body: () => Promise<void>): Promise
 async function scan({ http }: LocalNode): Promise<boolean> {
   const toMs = minuteMs * Math.ceil(Date.now() / minuteMs + 1);
   const path = `/api/v1/groups?by=http.method&from=${toMs - hourMs}&to=${toMs}`;
-  const { counted, summarisedFrom } = await withClient(http, (client) => fetchJson<GroupsResponse>(client, path));
-  return summarisedFrom === null && (typeof counted !== 'object' || !('share' in counted));
+  const { summarisedFrom } = await withClient(http, (client) => fetchJson<GroupsResponse>(client, path));
+  return summarisedFrom === null;
 }
 
 async function measureIngest(quorate: QuorateUnderTest, node: LocalNode): Promise<Row[]> {

@@ -66,7 +66,7 @@ export interface AggregateResponse {
   readonly isComplete: boolean;
   readonly notSearched: readonly UnsearchedRange[];
   readonly warnings: readonly string[];
-  /** Absent in partial results, and up to release 1.1.0. */
+  /** Absent in partial results. */
   readonly scope?: ReportScope;
 }
 

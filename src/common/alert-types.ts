@@ -127,8 +127,8 @@ export interface AlertsResponse {
 
 /** For a threshold, `examined` and `unreadable` describe the window with the most unreadable values, or the fullest. */
 export interface AlertBacktest extends Pick<AlertRuleStatus, 'alert' | 'tenant' | 'kind' | 'warnings'>, AlertCoverage {
-  /** A sentence that states what was examined. Absent up to release 1.1.0. */
-  readonly summary?: string;
+  /** A sentence that states what was examined. */
+  readonly summary: string;
   /** How often the rule would have fired, including firings that `transitions` omits. */
   readonly fired: number;
   /** Oldest first, and at most 1,000. For a trace rule, only the firings. */

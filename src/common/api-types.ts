@@ -13,8 +13,7 @@ export interface TraceOverview {
   readonly root: {
     readonly service: string;
     readonly name: string;
-    /** Omitted by nodes before version 0.4.0. */
-    readonly durationNs?: string;
+    readonly durationNs: string;
     /** The path of the request, if `name` is generic, such as `GET`. */
     readonly path?: string;
   } | null;
@@ -207,11 +206,8 @@ export interface MapEdge {
   readonly fineDurations: DurationHistogram;
 }
 
-/**
- * The accuracy of a count: exact (`all`), between two bounds, or estimated from a sampled fraction of the spans
- * (`share`).
- */
-export type CountAccuracy = 'all' | { readonly atLeast: number; readonly atMost: number } | { readonly share: number };
+/** The accuracy of a count: exact (`all`), or between two bounds. */
+export type CountAccuracy = 'all' | { readonly atLeast: number; readonly atMost: number };
 
 /** A group of spans in `GET /api/v1/groups`. */
 export interface GroupStatistics {
@@ -288,7 +284,7 @@ export interface DetectedChange {
    * observed, and a recent `time.to` means that the change is ongoing.
    */
   readonly untilMs: number | null;
-  /** The interval in which the change ended. Absent if `untilMs` is null, or if an older version published it. */
+  /** The interval in which the change ended. Absent if `untilMs` is null, or in an event that an older release stored. */
   readonly untilRangeMs?: readonly [number, number];
   /**
    * `q` is a query for the affected spans within `time`: the failed ones, the slow ones, or all calls, depending on
@@ -303,18 +299,18 @@ export interface DetectedChange {
    */
   readonly qOf: string;
   readonly of: number;
-  /** The accuracy of `spans` and `of`. See `GET /api/v1/traces/histogram`. */
-  readonly counted: CountAccuracy;
+  /** The accuracy of `spans` and `of`. Events stored before release 1.1.0 can have the sampled fraction instead. */
+  readonly counted: CountAccuracy | { readonly share: number };
   /** The baseline: the fraction of calls that failed or were slow, or the number of calls per request. */
   readonly usual: number;
-  /** The counts behind `usual`, from before the change. Absent from changes that an older version published. */
+  /** The counts behind `usual`, from before the change. Absent from events that an older release stored. */
   readonly baseline?: Pick<DetectedChange, 'q' | 'qOf' | 'time' | 'spans' | 'of'>;
-  /** Present if `kind` is `slow`, unless an older version published the change. */
+  /** Present if `kind` is `slow`, except in events that an older release stored. */
   readonly latency?: LatencyChange;
   /** The geometric mean duration of the calls, from a sample unless `kind` is `slow`. `usualMs` is its baseline. */
   readonly tookMs: number;
   readonly usualMs: number;
-  /** Other properties that single out the same calls. Absent from changes that an older version published. */
+  /** Other properties that single out the same calls. Absent from events that an older release stored. */
   readonly alternatives?: readonly ChangeAlternative[];
   /** The entry points of the affected traces, taken from a sample, most frequent first. */
   readonly affects?: readonly { readonly service: string; readonly operation: string }[];
@@ -395,7 +391,7 @@ export interface BackupPurgeStatus extends Pick<BackupStatus, 'id' | 'destinatio
   readonly isPurged: boolean;
 }
 
-/** Whether a deletion reached every match. Releases before 0.7.0 omit both fields. */
+/** Whether a deletion reached every match. */
 export interface DeletionCoverage {
   /** True if no gap has `mayRemainReadable`. */
   readonly complete: boolean;
@@ -404,19 +400,22 @@ export interface DeletionCoverage {
   readonly tenants?: readonly string[];
 }
 
+/** The routes derive `complete` from the gaps, so the results of a backend lack it. */
+type ReportedCoverage = Omit<DeletionCoverage, 'complete'> & Partial<Pick<DeletionCoverage, 'complete'>>;
+
 /** The response of `GET /api/v1/tenants/stored`. Its gaps can hide further tenants. */
 export interface StoredTenants extends DeletionCoverage {
   readonly tenants: readonly string[];
 }
 
 /** The response to `POST /api/v1/deletions`. */
-export interface DeletionResult extends Deletion, Partial<DeletionCoverage> {
-  /** For a deletion by ID, whether the trace had spans or log records. Releases before 0.9.0 omit it. */
+export interface DeletionResult extends Deletion, ReportedCoverage {
+  /** For a deletion by ID, whether the trace had spans or log records. */
   readonly found?: boolean;
 }
 
 /** The result of a dry run of a deletion. */
-export interface DeletionPreview extends Partial<DeletionCoverage> {
+export interface DeletionPreview extends ReportedCoverage {
   readonly traces: number;
   /** The total number of spans in those traces. */
   readonly spans: number;
@@ -463,8 +462,8 @@ export interface Deletion {
   readonly nodes: readonly NodePurgeStatus[];
   /** Null if the traces were never archived. */
   readonly archive: ArchivePurgeStatus | null;
-  /** The known backups. Releases before 1.1.0 omit the field. */
-  readonly backups?: readonly BackupPurgeStatus[];
+  /** The known backups. */
+  readonly backups: readonly BackupPurgeStatus[];
 }
 
 export interface ArchivePurgeStatus {

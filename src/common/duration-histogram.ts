@@ -128,16 +128,3 @@ export function findTailThresholdNs({ buckets, counts }: DurationHistogram, minC
   }
   return 0;
 }
-
-/** Converts the power-of-two buckets that nodes before version 0.4.0 send. `counts[k]` covers (2^(k-1), 2^k] ns. */
-export function fromPowerOfTwoBuckets(counts: readonly number[]): DurationHistogram | null {
-  const nonEmptyBuckets = [...counts.keys()].filter((bucket) => (counts[bucket] as number) > 0);
-  const lastBucket = nonEmptyBuckets.at(-1);
-  if (lastBucket === undefined) return null;
-  // Use the highest fine bucket of each range, so that quantiles remain upper bounds.
-  return {
-    longestNs: 2 ** lastBucket,
-    buckets: nonEmptyBuckets.map((bucket) => 16 * bucket + 15),
-    counts: nonEmptyBuckets.map((bucket) => counts[bucket] as number),
-  };
-}

@@ -37,8 +37,7 @@ export interface ExportResult {
   readonly isComplete: boolean;
   readonly warnings: readonly string[];
   readonly gaps?: GapFields['gaps'];
-  /** Absent up to release 1.1.0. */
-  readonly scope?: ReportScope;
+  readonly scope: ReportScope;
 }
 
 interface ErrorLine {

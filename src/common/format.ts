@@ -53,9 +53,7 @@ function formatTwoUnits(value: number, unitSize: number, largeUnit: string, smal
 
 /** Describes the accuracy of a count. Returns an empty string if the count is exact. */
 export function formatCountAccuracy(accuracy: CountAccuracy): string {
-  if (accuracy === 'all') return '';
-  if ('atLeast' in accuracy) return `between ${accuracy.atLeast} and ${accuracy.atMost} spans`;
-  return accuracy.share === 1 ? '' : `estimated from ${Math.max(0.1, 100 * accuracy.share).toFixed(1)}% of the spans`;
+  return accuracy === 'all' ? '' : `between ${accuracy.atLeast} and ${accuracy.atMost} spans`;
 }
 
 /** Examples: `$1,204`, `$3.12`, `$0.0042` */

@@ -10,7 +10,7 @@ export type LogPolicy = (typeof logPolicies)[number];
 /** A gateway reports in this header how many records its own policy dropped from an export. */
 export const droppedRecordsHeader = 'quorate-dropped-records';
 
-/** Returns a note for status pages, or null if no records were dropped. Older nodes do not report a count. */
+/** Returns a note for status pages, or null if no records were dropped. */
 export function describeDroppedRecords(
   members: readonly { readonly droppedLogRecords?: number | null }[],
 ): string | null {

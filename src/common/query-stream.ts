@@ -1,6 +1,6 @@
 /**
  * Reads the NDJSON stream of a long query (docs/explore.md), for the CLI and the web UI. Only the final line is a
- * result. Version 1.0.0 ignores `timeout`, so its responses are accepted as well.
+ * result.
  */
 import { formatLongDuration } from './format.ts';
 import { type GapFields, parseGapFields } from './gap-encoding.ts';
@@ -62,20 +62,16 @@ export async function readQueryStream<Body>(
   { onProgress, onPartial }: QueryListeners<Body>,
 ): Promise<QueryOutcome<Body>> {
   let outcome: QueryOutcome<Body> = { kind: 'truncated' };
-  const traces: object[] = [];
   for await (const line of lines) {
     if ('progress' in line) {
       const { progress, partial } = line as ProgressLine<Body>;
       onProgress?.(progress);
       if (partial !== undefined) onPartial?.(partial);
     } else if ('error' in line) outcome = { kind: 'error', error: (line as ErrorLine).error };
-    // Version 1.0.0 sends a partial histogram without a wrapper, and each trace of a search on its own line.
-    else if ('isPart' in line) onPartial?.(line as Body);
-    else if ('traceId' in line) traces.push(line);
     else {
       const { gaps: _gaps, ...body } = line as GapFields;
       const gaps = parseGapFields(line);
-      outcome = { kind: 'result', body: (traces.length === 0 ? body : { ...body, traces }) as Body, gaps };
+      outcome = { kind: 'result', body: body as Body, gaps };
     }
   }
   return outcome;

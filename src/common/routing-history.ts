@@ -7,7 +7,7 @@
 /** On an export, the gateway's layout. In a node's response, the result of `RoutingHistory.format`. */
 export const routingHeader = 'quorate-routing';
 
-/** The layout of a gateway that names none, because it runs an earlier release or serves a single cluster. */
+/** The layout of a gateway that names none, because it serves a single cluster. */
 export const unknownLayout = 'unknown';
 /** With `maxLayouts`, this keeps the history within the 16 KiB that a gateway allows for response headers. */
 const layoutPattern = /^[\w.:=,-]{1,1400}$/;

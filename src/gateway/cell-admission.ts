@@ -6,7 +6,6 @@
  * running. Other cells are established: they may have accepted exports before, so an upgrade must not block them.
  */
 import type { CellSummary } from '../api/admin/cell-routes.ts';
-import type { Readiness } from '../api/admin/health-routes.ts';
 import type { ServerMetrics } from '../api/metrics/server-metrics.ts';
 import { routes } from '../api/v1/routes.ts';
 import { QuorateError, toError } from '../common/errors.ts';
@@ -186,7 +185,7 @@ export class CellAdmission {
     await Promise.all(cells.all.map(({ members }) => Promise.race(members.map(({ lastProbe }) => lastProbe))));
     // A stale read, because an established cell in `ap` mode accepts exports without a quorum.
     const own = await fetchSummary(new CellClient(cell, credentials), 'stale');
-    const fetchAll = async (): Promise<(VisibleSummary | null)[]> => {
+    const fetchAll = async (): Promise<VisibleSummary[]> => {
       const results = await admin.runOnAllOrThrow('not all cells could be compared', (other) =>
         fetchSummary(other, 'linearizable'),
       );
@@ -203,23 +202,18 @@ export class CellAdmission {
     const goneCells = cells.goneCellNames.filter((name) => !check.peerNames.includes(name));
 
     const isEstablished = this.#establishedNames?.has(cell.name) === true;
-    if (isEstablished && own?.isEmpty !== true) {
-      if (own === null)
-        logger.warn(
-          { cell: cell.name, fix: `if the cell is new, ${syncHint}` },
-          'cell cannot be checked for deletions and legal holds: upgrade it',
-        );
+    if (isEstablished && !own.isEmpty) {
       if (goneCells.length > 0)
         logger.warn(
           { cell: cell.name, goneCells },
           'cell cannot be checked for the deletions and legal holds of gone cells',
         );
       // A cell without any of the deletions, or any of the holds, was probably added after they were made.
-      const absentNames = digestNames.filter((name) => own?.[name] === null);
+      const absentNames = digestNames.filter((name) => own[name] === null);
       if (absentNames.length === 0 || cell.state !== 'write') return;
       const catchUp = async (): Promise<void> => {
         const summaries = await fetchAll();
-        if (absentNames.some((name) => summaries.some((other) => other?.[name] != null))) await copy();
+        if (absentNames.some((name) => summaries.some((other) => other[name] != null))) await copy();
       };
       const warn = (error: unknown): void =>
         logger.warn(
@@ -230,11 +224,10 @@ export class CellAdmission {
     }
 
     if (goneCells.length > 0) throw new GoneCellsError(goneCells);
-    const isCovered = (other: VisibleSummary | null): boolean => {
-      if (other === null) return false;
+    const isCovered = (other: VisibleSummary): boolean => {
       // Without digests, only a new installation can be admitted.
       if (other.tombstones === undefined) return isEstablished && other.isEmpty;
-      return digestNames.every((name) => other[name] === null || other[name] === own?.[name]);
+      return digestNames.every((name) => other[name] === null || other[name] === own[name]);
     };
     if ((await fetchAll()).every(isCovered)) return;
     if (check.copyFailure !== null && clock.monotonicMs() < check.copyFailure.retryAtMs) throw check.copyFailure.error;
@@ -255,22 +248,13 @@ export class CellAdmission {
   }
 }
 
-/** Returns null if a retry would not help, as when the cell runs an earlier release. */
-async function fetchSummary(cell: CellClient, consistency: 'linearizable' | 'stale'): Promise<VisibleSummary | null> {
-  try {
-    return await cell
-      .requestJson<CellSummary>({ path: `${routes.getCellSummary.path}?consistency=${consistency}` })
-      .catch(async (error: unknown) => {
-        if (!isDenied(error)) throw error;
-        const body = await cell.requestJson<VisibleSummary | Readiness>({ path: `/readyz?cellSummary=${consistency}` });
-        // A member on an earlier release ignores the parameter.
-        return 'isEmpty' in body ? body : null;
-      });
-  } catch (error) {
-    if (isPermanent(error)) return null;
-    throw error;
-  }
-}
+const fetchSummary = (cell: CellClient, consistency: 'linearizable' | 'stale'): Promise<VisibleSummary> =>
+  cell
+    .requestJson<CellSummary>({ path: `${routes.getCellSummary.path}?consistency=${consistency}` })
+    .catch((error: unknown) => {
+      if (!isDenied(error)) throw error;
+      return cell.requestJson<VisibleSummary>({ path: `/readyz?cellSummary=${consistency}` });
+    });
 
 const isDenied = (error: unknown): boolean =>
   error instanceof QuorateError && (error.code === 'unauthenticated' || error.code === 'forbidden');

@@ -18,7 +18,6 @@ import { limits } from '../common/limits.ts';
 import type { CellConfig, CellState } from '../config/cells-file.ts';
 import type { Random } from '../platform/random.ts';
 import { findClusterMismatch } from '../raft/cluster-id.ts';
-import { createArchiveUnreadableError, requireArchiveHeader } from '../service/archive/archive-lookup.ts';
 import { findNewestMembership, findOutdatedReason } from './cluster-view.ts';
 import {
   Member,
@@ -235,8 +234,6 @@ export class Cell {
   async #trySend(member: Member, request: CellRequest): Promise<MemberResponse | null> {
     const { signal = null } = request;
     this.#requireDistinctCluster();
-    // Older nodes ignore the header, so enforce it here too, as far as the last probe allows.
-    if (requireArchiveHeader in request.headers && member.lacksArchive) throw createArchiveUnreadableError();
     const assumesCp = request.kind === 'read' && !this.#isAp;
     const { clock } = this.#options;
     const startedMs = clock.monotonicMs();

@@ -85,7 +85,7 @@ function createTenantHeaders({
       [tenantHeader]: names,
       [strictTenantsHeader]: grantedTenants?.has(anyTenant) === true ? implicitAnyTenantValue : implicitTenantValue,
     };
-  // A node that ignores the header uses the default tenant anyway, so such requests may go to earlier releases.
+  // A node that ignores the header uses the default tenant anyway.
   if (names === defaultTenant) return { [tenantHeader]: names };
   if (names.length > maxTenantHeaderBytes)
     throw badRequest('this request covers too many tenants for a gateway: select fewer in the X-Scope-OrgID header');

@@ -1,6 +1,5 @@
 /**
  * Forwards log exports from the gateway to the nodes. Nodes always receive an ExportLogsServiceRequest on `/v1/logs`.
- * The stored form encodes log records as spans, so a node on an earlier release would mistake them for real spans.
  *
  * An export is passed on unchanged unless the gateway must select its records (`--logs events`, or the client's
  * `writes` list) or route them by trace ID. In those cases it is split like an export of spans. Records keep their

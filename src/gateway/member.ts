@@ -5,7 +5,7 @@
  * health, so one broken connection does not mark a member as down, and client requests are never used as probes. A
  * member that fails a probe is down, and is probed again with exponential backoff from 1 s. A member that reports a
  * lost quorum is not down, because it is working correctly. A member that passes its probes but fails requests is
- * tracked by circuit breakers.
+ * tracked by circuit breakers. A member that runs an unsupported release gets no requests, because it could misread them.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { LookupFunction } from 'node:net';
@@ -15,16 +15,15 @@ import { Backoff } from '../platform/backoff.ts';
 import { busyHeader } from '../api/http/error-responses.ts';
 import { uploadProgressHeaders } from '../api/http/upload-progress.ts';
 import { gatewayHeader } from '../api/auth/authorizer.ts';
-import { createServicesMismatchError, strictServicesHeader } from '../api/auth/strict-services.ts';
 import { cellQueryHeader, isLongQueryUrl } from '../api/query/cell-stream.ts';
 import { toError, QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
 import type { Logger } from '../common/logger.ts';
 import { parseKnownFromMs, routingHeader, type RoutingHistory } from '../common/routing-history.ts';
-import { defaultTenant, implicitTenantValue, strictTenantsHeader, tenantHeader } from '../common/tenants.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { ConflictSetting } from '../common/safety-policy.ts';
 import type { ApiResponse } from '../api/v1/client-types.ts';
+import { routes } from '../api/v1/routes.ts';
 import { CircuitBreaker } from './circuit-breaker.ts';
 
 /** The credentials and TLS settings for connecting to a member. */
@@ -52,8 +51,8 @@ export interface MemberOptions {
 }
 
 /**
- * The fields of a member's status that the gateway uses. `archive` is absent before 0.5.0, and `policy` before 1.0.0.
- * A node that lacks authentication reports no policy conflict: it rejects the probe, and counts as down.
+ * The fields of a member's status that the gateway uses. A node that lacks authentication reports no policy conflict:
+ * it rejects the probe, and counts as down.
  */
 export interface MemberStatus
   extends
@@ -73,7 +72,7 @@ export interface MemberRequest {
   readonly path: string;
   readonly headers: Readonly<Record<string, string | string[]>>;
   readonly body: Uint8Array | null;
-  /** Called whenever the member reports that the body is still arriving. Nodes up to 1.1.0 never do. */
+  /** Called whenever the member reports that the body is still arriving. */
   readonly onProgress?: () => void;
 }
 
@@ -92,6 +91,10 @@ export interface SocketResponse extends Omit<MemberResponse, 'body'> {
 }
 
 const statusPath = '/api/v1/cluster';
+const oldestSupportedVersion = '1.2.0';
+/** The oldest supported release is the first with this route. A node rejects an unknown path before it checks the role. */
+const versionCheckPath = `${routes.checkQuery.path}?q=(`;
+const upgradeAdvice = `upgrade all nodes to ${oldestSupportedVersion} or later before the gateway (see \`quorate docs upgrade\`)`;
 
 /**
  * Separate connection pools for ordinary requests, long-lived streams and health probes, so that none of them can block
@@ -122,10 +125,8 @@ export class Member {
   /** Whether a probe has ever succeeded. A discovered address may be reachable only within the cluster. */
   #hasResponded = false;
   #isDown = false;
-  /** Whether the member supports `strictTenantsHeader`, as of the last successful probe. */
-  #supportsTenants = false;
-  /** Whether the member supports `strictServicesHeader`, as of the last successful probe. */
-  #supportsStrictServices = false;
+  /** Whether the member runs a supported release. `unknown` until a probe has succeeded. */
+  #support: 'unknown' | 'supported' | 'too-old' = 'unknown';
   #lastProbe = Promise.resolve();
   readonly #probeBackoff = new Backoff(limits.memberBackoffMsMin, limits.memberBackoffMsMax);
   #lastProbeAtMs = -Infinity;
@@ -146,6 +147,11 @@ export class Member {
     this.breakers = { export: createBreaker('export'), read: createBreaker('read') };
   }
 
+  /** The release that the member runs. Null while `status` is. */
+  get version(): string | null {
+    return findVersion(this.status);
+  }
+
   get hasResponded(): boolean {
     return this.#hasResponded;
   }
@@ -161,7 +167,12 @@ export class Member {
 
   /** Whether the member serves lookups, as of the last probe. */
   get isReady(): boolean {
-    return !this.#isDown && this.status?.ready !== false && !this.#hasPolicyConflict('tenants');
+    return (
+      !this.#isDown &&
+      this.#support !== 'too-old' &&
+      this.status?.ready !== false &&
+      !this.#hasPolicyConflict('tenants')
+    );
   }
 
   #hasPolicyConflict(setting: ConflictSetting): boolean {
@@ -187,8 +198,7 @@ export class Member {
    */
   async send(request: MemberRequest, signal: AbortSignal | null): Promise<MemberResponse> {
     const { method, path, headers, body, onProgress } = request;
-    if (needsTenantSupport(headers) && !this.#supportsTenants) await this.#requireTenantSupport();
-    if (strictServicesHeader in headers && !this.#supportsStrictServices) await this.#requireAuthentication(signal);
+    if (!this.#hasResponded || this.#support === 'too-old') await this.#requireSupportedRelease();
     const release = isStreaming(request) ? this.#acquireStreamSlot() : () => undefined;
     const cancelTimer = this.#options.clock.after(limits.memberSilenceMs, () => this.probeSoon());
     this.inFlightCount += 1;
@@ -237,27 +247,18 @@ export class Member {
     }
   }
 
-  /** Rejects if the member could ignore the tenants of a request, and apply it to the default tenant. */
-  async #requireTenantSupport(): Promise<void> {
-    if (!this.#hasResponded) await this.#lastProbe;
-    if (this.#supportsTenants) return;
+  /** Rejects unless a probe shows that the member runs a supported release. Exporters retry, and so keep their spans. */
+  async #requireSupportedRelease(): Promise<void> {
+    if (!this.#hasResponded) {
+      this.probe();
+      await this.#lastProbe;
+    }
     if (!this.#hasResponded) throw new Error('the member has not responded to a health probe');
+    if (this.#support !== 'too-old') return;
     throw new QuorateError(
       'unavailable',
-      'a node runs an older version of Quorate that does not support tenants: retry after all nodes have been upgraded',
+      `a node runs a release before ${oldestSupportedVersion}, which this gateway does not support: ${upgradeAdvice}`,
     );
-  }
-
-  /**
-   * Rejects if the member runs without `--auth`, and would therefore ignore a client's service restrictions. Releases
-   * without `strictServicesHeader` do not report this, so the gateway checks whether the member accepts an empty token.
-   */
-  async #requireAuthentication(signal: AbortSignal | null): Promise<void> {
-    const request = { method: 'GET', path: statusPath, headers: { authorization: 'Bearer' }, body: null };
-    const { status, body } = await this.send(request, signal);
-    body.resume();
-    if (status === 200) throw createServicesMismatchError();
-    if (status !== 401) throw new Error(`GET ${statusPath} returned status ${status}`);
   }
 
   /** Returns a function that releases the slot. Throws `overloaded` if there are too many streams. */
@@ -273,8 +274,7 @@ export class Member {
 
   /** Resolves with `socket: null` if the member declines the upgrade, for example because the query is invalid. */
   async openWebSocket({ path, headers }: MemberRequest): Promise<SocketResponse> {
-    if (needsTenantSupport(headers) && !this.#supportsTenants) await this.#requireTenantSupport();
-    if (strictServicesHeader in headers && !this.#supportsStrictServices) await this.#requireAuthentication(null);
+    if (!this.#hasResponded || this.#support === 'too-old') await this.#requireSupportedRelease();
     const { promise, resolve, reject } = Promise.withResolvers<SocketResponse>();
     const release = this.#acquireStreamSlot();
     let statusAndHeaders = { status: 0, headers: {} };
@@ -344,12 +344,19 @@ export class Member {
       const { statusCode, headers, body } = await this.#pools.probes.request({
         method: 'GET',
         path: statusPath,
-        headers: { ...authorization, [gatewayHeader]: '1', [strictTenantsHeader]: '1', [routingHeader]: '1' },
+        headers: { ...authorization, [gatewayHeader]: '1', [routingHeader]: '1' },
         signal: controller.signal,
       });
       const text = await body.text();
       const isDenied = statusCode === 401 || statusCode === 403;
       if (statusCode !== 200 && !isDenied) throw new Error(`GET ${statusPath} returned status ${statusCode}`);
+      const status = isDenied ? null : (JSON.parse(text) as MemberStatus);
+      const isSupported = await this.#checkRelease(status, controller.signal);
+      if (!isSupported && this.#support !== 'too-old')
+        logger.error(
+          { member: this.url, fix: upgradeAdvice },
+          'member runs an unsupported release; sending it no requests',
+        );
       if (this.#isDown) logger.info({ member: this.url }, 'member is reachable again');
       if (isDenied && (!this.#hasResponded || this.status !== null))
         logger.warn(
@@ -359,10 +366,9 @@ export class Member {
       const wasReady = this.isReady;
       this.#isDown = false;
       this.#hasResponded = true;
-      this.#supportsTenants = headers[strictTenantsHeader] !== undefined;
-      this.#supportsStrictServices = headers[strictServicesHeader] !== undefined;
+      this.#support = isSupported ? 'supported' : 'too-old';
       this.#probeBackoff.reset();
-      this.status = isDenied ? null : (JSON.parse(text) as MemberStatus);
+      this.status = status;
       if (this.status !== null) this.lastClusterId = this.status.clusterId;
       this.mode = this.status?.mode ?? this.mode;
       // The earlier failures had a known cause, such as a lost quorum, which has ended.
@@ -381,6 +387,17 @@ export class Member {
     } finally {
       cancelTimer();
     }
+  }
+
+  /** Resolves with whether the member runs a supported release. `status` is null if the member rejected the probe. */
+  async #checkRelease(status: MemberStatus | null, signal: AbortSignal): Promise<boolean> {
+    const version = findVersion(status);
+    if (version !== null) return version.localeCompare(oldestSupportedVersion, 'en', { numeric: true }) >= 0;
+    // A downgrade needs a restart, so a member that has stayed up is not checked again.
+    if (this.#support === 'supported' && !this.#isDown) return true;
+    const { statusCode, body } = await this.#pools.probes.request({ method: 'GET', path: versionCheckPath, signal });
+    await body.dump();
+    return statusCode !== 404;
   }
 
   #mergeRoutingHistory(headers: IncomingHttpHeaders): void {
@@ -461,7 +478,5 @@ async function raceWithAbort<Result extends { readonly body: Readable }>(
   }
 }
 
-/** A release without tenants has only the default tenant, so a request that selects none cannot miss another. */
-const needsTenantSupport = (headers: MemberRequest['headers']): boolean =>
-  strictTenantsHeader in headers &&
-  (headers[strictTenantsHeader] !== implicitTenantValue || headers[tenantHeader] !== defaultTenant);
+const findVersion = (status: MemberStatus | null): string | null =>
+  status?.members.find(({ id }) => id === status.id)?.version ?? null;

@@ -37,7 +37,7 @@ export async function awaitAllParts(parts: readonly Promise<unknown>[]): Promise
   if (errors.length > 0) throw errors.find(isRetryable) ?? errors[0];
 }
 
-/** Converts the 404 of a node that runs with `--logs off`, or runs a release that does not store log records. */
+/** Converts the 404 of a node that runs with `--logs off`. */
 export const toLogsUnsupportedError = (body: Uint8Array): QuorateError =>
   new QuorateError('no-such-path', parseErrorMessage(body) || 'the nodes do not accept log records');
 

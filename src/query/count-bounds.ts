@@ -5,6 +5,6 @@ import type { CountAccuracy } from '../common/api-types.ts';
 export const toCountBounds = (spanCount: number, resentCount: number): CountAccuracy =>
   resentCount === 0 ? 'all' : { atLeast: Math.max(0, spanCount - resentCount), atMost: spanCount };
 
-/** The inverse of `toCountBounds`. Nodes before version 0.4.0 do not report `counted`. */
-export const getMaxDuplicates = ({ counted = 'all' }: { readonly counted?: CountAccuracy }): number =>
-  typeof counted === 'object' && 'atLeast' in counted ? counted.atMost - counted.atLeast : 0;
+/** The inverse of `toCountBounds`. */
+export const getMaxDuplicates = ({ counted }: { readonly counted: CountAccuracy }): number =>
+  counted === 'all' ? 0 : counted.atMost - counted.atLeast;

@@ -72,35 +72,13 @@ export const compareStrings = (a: string, b: string): number => (a < b ? -1 : a 
 
 interface CellCount {
   readonly counts: readonly number[];
-  /** Nodes before version 0.4.0 report only `sample`. */
-  readonly counted?: CountAccuracy;
-  readonly sample?: Sample;
+  readonly counted: CountAccuracy;
 }
 
-/**
- * Merges the accuracy of the cells' counts. Bounds are summed. Sampled fractions (`share`) are averaged, weighted by
- * each cell's span count.
- */
+/** Sums the bounds of the cells' counts. */
 export function mergeCountAccuracy(results: readonly CellCount[]): CountAccuracy {
-  const cells = results.map(({ counts, sample, counted = toCountAccuracy(sample) }) => {
-    const spanCount = sumCounts(counts);
-    const bounds =
-      typeof counted === 'object' && 'atLeast' in counted ? counted : { atLeast: spanCount, atMost: spanCount };
-    const share = typeof counted === 'object' && 'share' in counted ? counted.share : 1;
-    return { spans: spanCount, share, ...bounds };
-  });
-  const spanCount = sumCounts(cells.map((cell) => cell.spans));
-  const sampledFractions = cells.map(({ share }) => share);
-  if (sampledFractions.some((share) => share < 1))
-    return {
-      share:
-        spanCount === 0
-          ? Math.min(...sampledFractions)
-          : sumCounts(cells.map((cell) => cell.spans * cell.share)) / spanCount,
-    };
-  const [atLeast, atMost] = [sumCounts(cells.map((cell) => cell.atLeast)), sumCounts(cells.map((cell) => cell.atMost))];
-  return results.every(({ counted = 'all' }) => counted === 'all') ? 'all' : { atLeast, atMost };
+  if (results.every(({ counted }) => counted === 'all')) return 'all';
+  const sumBound = (bound: 'atLeast' | 'atMost'): number =>
+    sumCounts(results.map(({ counts, counted }) => (counted === 'all' ? sumCounts(counts) : counted[bound])));
+  return { atLeast: sumBound('atLeast'), atMost: sumBound('atMost') };
 }
-
-const toCountAccuracy = (sample: Sample | undefined): CountAccuracy =>
-  sample === undefined ? 'all' : { share: sample.blocks / Math.max(1, sample.of) };

@@ -48,7 +48,7 @@ export const measurePartition = (
     if (!isTooLarge || overflow.isBusy === true || plan.keys.length === 0) throw explainOverflow(error, request, true);
     if (request.rowPartition.count < limits.exportPartitionsMax) return null;
     throw badRequest(
-      'the groups are too many or too large to export: use a shorter step or time range, or estimate distinct counts. A cell that runs an older version cannot divide its groups',
+      'the groups are too many or too large to export: use a shorter step or time range, or estimate distinct counts',
     );
   });
 
@@ -65,7 +65,7 @@ async function runPasses(
     maxDuplicates,
     caveats,
   } = await new MeasurePasses(reads, consistency, request).run().catch((error: unknown) => {
-    const needsEstimate = isOverflow(error, 'old-cell') || (!isLong && isOverflow(error, 'values'));
+    const needsEstimate = !isLong && isOverflow(error, 'values');
     if (!needsEstimate || (error as TableOverflowError).plan.distinctState !== 'values') throw error;
     return new MeasurePasses(reads, consistency, { ...request, isEstimate: true }).run();
   });
@@ -117,10 +117,6 @@ function explainOverflow(
             `grouping by ${keys} gives too many groups to rank in ${extent}: ${advice}, or group by fewer keys`,
             { limit },
           );
-    case 'old-cell':
-      return badRequest(
-        `grouping by ${keys} gives too many groups for a cell that runs an older version: upgrade it, or narrow the query or the time range`,
-      );
     default:
       return overflow.cause satisfies never;
   }

@@ -59,8 +59,6 @@ export interface SearchPageEnd {
   readonly isTruncated: boolean;
   /** The archive files that this page could not read and, on the last page, the gaps of the time range. */
   readonly gaps: readonly Gap[];
-  /** Set by a gateway if a cell of an older version tested a pattern against only this many bytes of each value. */
-  readonly patternBytes?: number | undefined;
 }
 
 /** Yields the traces of a page as they are found. Call `return` to abandon it. */

@@ -19,7 +19,7 @@ const oldRule = {
   hasOverflow: false,
   threshold: null,
 } as const;
-const oldBacktest = { ...identity, fired: 0, transitions: [], values: [], skipped: [] };
+const oldBacktest = { ...identity, fired: 0, transitions: [], values: [], skipped: [], summary: '' };
 const coverage = { examined: 1_234, lastSeenAtMs: 1e12, unreadable: 0, late: 0, warnings: [] };
 const threshold = { condition: 'count > 5', windowMs: 60_000, forMs: 0, value: null, formattedValue: null };
 

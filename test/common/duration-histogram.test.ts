@@ -7,12 +7,7 @@ import {
   toFineBuckets,
   fineBucketCount,
 } from '../../src/common/duration-buckets.ts';
-import {
-  type DurationHistogram,
-  fromPowerOfTwoBuckets,
-  mergeDurations,
-  computeQuantileNs,
-} from '../../src/common/duration-histogram.ts';
+import { type DurationHistogram, mergeDurations, computeQuantileNs } from '../../src/common/duration-histogram.ts';
 
 const createHistogram = (ns: readonly number[]): DurationHistogram =>
   mergeDurations(ns.map((durationNs) => ({ longestNs: durationNs, buckets: [toFineBucket(durationNs)], counts: [1] })));
@@ -54,14 +49,6 @@ test('a duration falls in the first bucket whose upper bound is not below it', a
       expect(getBucketUpperBoundNs(bucket - 1)).toBeLessThan(ns);
     }),
   );
-});
-
-test('quantiles from power-of-two buckets are valid upper bounds', () => {
-  const durations = fromPowerOfTwoBuckets([0, 0, 3, 1]);
-  expect([0.5, 0.75, 0.95].map((quantile) => computeQuantileNs(durations as DurationHistogram, quantile))).toEqual([
-    4, 4, 8,
-  ]);
-  expect(fromPowerOfTwoBuckets([0, 0])).toBeNull();
 });
 
 test('merging histograms equals counting all their durations', async () => {

@@ -12,7 +12,7 @@ import { eventually } from '../support/quorate-client.ts';
 import { createTokenEntry, deriveTestToken, writeAuthFile } from '../support/secrets.ts';
 import { asClient } from '../support/tenants.ts';
 import { startCell, startCellGateway } from './changing-cells.ts';
-import { createExport, createTraceId, ProxiedCells, requestJson, unknownRouteResponse } from './proxied-cells.ts';
+import { createExport, createTraceId, ProxiedCells, requestJson } from './proxied-cells.ts';
 
 const directory = createTestDirectory('cell-admission', afterAll);
 const auth = writeAuthFile(join(directory, 'auth.json'), {
@@ -234,7 +234,7 @@ test('a new cell waits for a cell that is down, and copies from one that has no 
     resourceLogs: [{ scopeLogs: [{ logRecords: [{ traceId, spanId: traceId.slice(16), eventName: 'late' }] }] }],
   };
   expect(await requestJson(url, 'POST', '/v1/logs', logs)).toMatchObject({ status: 503 });
-  a.fault = ({ url: path = '' }) => (path.includes('cell-summary') ? unknownRouteResponse : null);
+  a.fault = null;
   await eventually('the new cell to accept spans', async () => (await resend()) === 200);
   expect(await b.hasTrace(traceId)).toBe(false);
 });

@@ -5,6 +5,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net';
 import { Cell } from '../../src/gateway/cell.ts';
 import { silentLogger as logger } from '../../src/common/logger.ts';
+import { version } from '../../src/common/version.ts';
 import type { Clock } from '../../src/platform/clock.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
@@ -32,9 +33,12 @@ export class FakeMember {
   /** Handles every request except health probes. */
   onRequest: RequestHandler = respondOk;
   onProbe: RequestHandler = (_request, response) => {
-    const { id, clusterId, mode, ready, role, members, archive } = this;
+    const { id, clusterId, mode, ready, role, archive } = this;
+    const members = this.members.map((member) => ({ version, ...member }));
     response.end(JSON.stringify({ id, clusterId, mode, ready, role, disk: null, members, archive, ...this.status }));
   };
+  /** The status of the request with which a gateway checks a member that reports no version. 404 marks an old release. */
+  versionCheckStatus = 400;
   /** The number of requests received, excluding health probes. */
   requestCount = 0;
   probeCount = 0;
@@ -47,6 +51,8 @@ export class FakeMember {
       if (request.url === '/api/v1/cluster') {
         this.probeCount += 1;
         this.onProbe(request, response);
+      } else if (request.url === '/api/v1/query-warnings?q=(') {
+        response.writeHead(this.versionCheckStatus).end();
       } else {
         this.requestCount += 1;
         this.onRequest(request, response);

@@ -162,26 +162,3 @@ test('a gateway without a token does not forward the reads of a restricted certi
   const { code } = await grpc.call('/jaeger.api_v3.QueryService/GetServices', Buffer.alloc(0));
   expect([code, member.requestCount]).toEqual([permissionDenied, 0]);
 });
-
-describe.each(['--members', '--cells'])('a node of an earlier release behind a gateway with %s', (flag) => {
-  test.each([true, false])('receives restricted reads only if it checks tokens: %s', async (hasAuth) => {
-    const member = await FakeMember.start('n1');
-    onTestFinished(() => member.stop());
-    const { onProbe } = member;
-    member.onProbe = (request, response) => {
-      if (hasAuth && request.headers.authorization !== asClient('all')['authorization']) response.writeHead(401).end();
-      else onProbe(request, response);
-    };
-    member.onRequest = (_request, response) => {
-      response.writeHead(400, { 'content-type': 'application/json' });
-      response.end(JSON.stringify({ error: { code: 'bad-request', message: 'rejected by the test' } }));
-    };
-    const gateway = await startGateway(flag, member.url);
-    onTestFinished(() => gateway.stop());
-    const [url, status] = [`${gateway.url}/api/v1/events?after=0`, hasAuth ? 400 : 403];
-    expect((await fetch(url, { headers })).status).toBe(status);
-    expect(await readWebSocket(url)).toEqual([status, []]);
-    expect(member.requestCount).toBe(hasAuth ? 2 : 0);
-    expect((await fetch(url, { headers: asClient('all') })).status).toBe(400);
-  });
-});

@@ -101,45 +101,11 @@ test('nodes without tenants serve only the default tenant', async () => {
   }
 });
 
-test('a node of an earlier release receives only requests for the default tenant, without tenant conditions', async () => {
-  const member = await FakeMember.start('n1');
-  onTestFinished(() => member.stop());
-  const paths: string[] = [];
-  const emptySearchResult = await (
-    await fetch(`${node.url}/api/v1/traces`, { headers: asClient('proxy', 'empty') })
-  ).text();
-  member.onRequest = ({ url = '' }, response) => {
-    paths.push(url);
-    const headers = { 'quorate-mode': 'cp', 'quorate-applied-index': '1', 'content-type': 'application/json' };
-    // Releases without tenants also lack this route.
-    if (url.startsWith('/api/v1/query-warnings'))
-      response.writeHead(404, headers).end('{"error":{"code":"no-such-path","message":"no such path"}}');
-    else response.writeHead(200, headers).end(url === '/v1/traces' ? '' : emptySearchResult);
-  };
-  const cells = join(directory, 'cells.json');
-  writeFileSync(cells, JSON.stringify({ cells: [{ name: 'a', state: 'write', urls: [member.url] }] }));
-  for (const config of [{ members: [member.url] }, { cells }]) {
-    const { url } = await startGateway(config);
-    for (const [client, status] of [
-      ['legacy', 200],
-      ['prod', 503],
-    ] as const) {
-      paths.length = 0;
-      expect((await exportSpan(url, asClient(client))).status).toBe(status);
-      expect((await fetch(`${url}/api/v1/traces?q=status:error`, { headers: asClient(client) })).status).toBe(status);
-      expect(paths.length > 0).toBe(status === 200);
-      expect(paths.join()).not.toContain('tenant');
-    }
-  }
-});
-
 test('every request that an administrative operation sends to the cells names the tenant', async () => {
   const members = await Promise.all(['a', 'b'].map((id) => FakeMember.start(id)));
   const selections: unknown[] = [];
   for (const member of members) {
     onTestFinished(() => member.stop());
-    const { onProbe } = member;
-    member.onProbe = (request, response) => onProbe(request, response.setHeader(strictTenantsHeader, '1'));
     member.onRequest = ({ headers }, response) => {
       selections.push([headers[tenantHeader], headers[strictTenantsHeader]]);
       response.writeHead(409, { 'content-type': 'application/json' });

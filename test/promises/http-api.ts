@@ -4,7 +4,6 @@ import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-proto';
 import { Shop } from '../../demo/shop.ts';
 import { methodRoles } from '../../src/api/otlp/grpc-server.ts';
 import { archiveFileList } from '../../src/api/v1/schemas/archive.ts';
-import { searchPage } from '../../src/api/v1/schemas/traces.ts';
 import { errorCodes } from '../../src/common/errors.ts';
 import { SignalProxy } from '../../src/gateway/signal-proxy.ts';
 import { supportedFormatLevels } from '../../src/raft/format-level.ts';
@@ -33,7 +32,6 @@ export async function listHttpContract(
   for (const method of new SignalProxy({ metrics: '', logs: '' }).grpcHandlers.keys())
     lines.add(`gateway gRPC ${method}`);
   // No response here has this field: a gateway passes it on from older cells (see test/api/query/gaps.test.ts).
-  lines.add(`GET /api/v1/traces 200 patternBytes: ${typeof searchPage.shape.patternBytes.parse(1)}`);
   // This cluster writes no archive file (see in-process-cluster.ts).
   const files = archiveFileList.shape.files.parse([
     { key: '', kind: 'spans', rows: 0, bytes: 0, sha256: '', earliestNanos: '0', latestNanos: '0' },

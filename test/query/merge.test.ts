@@ -37,23 +37,12 @@ test('merges duration histograms as if one cell had counted all spans', () => {
   ] as const;
   const { series } = mergeRates([cell(createSeries(...firstDurations)), cell(createSeries(...secondDurations))]);
   expect(series).toEqual([createSeries(...firstDurations, ...secondDurations)]);
-  // An older node returns only the coarse histogram, whose bucket bounds must still hold.
-  const { fineDurations: _, ...legacySeries } = { ...createSeries(3), durations: [[0, 0, 1]] };
-  const [merged] = mergeRates([cell(legacySeries as CallSeries), cell(createSeries(2))]).series;
-  expect(merged?.fineDurations).toEqual([{ longestNs: 4, buckets: [16, 47], counts: [1, 1] }]);
 });
 
 test('reports the combined accuracy of several cells', () => {
-  const cell = (spans: number, counted?: CountAccuracy, sample?: { blocks: number; of: number }) => ({
-    counts: [spans],
-    ...(counted === undefined ? {} : { counted }),
-    ...(sample === undefined ? {} : { sample }),
-  });
-  expect(mergeCountAccuracy([cell(3, 'all'), cell(4)])).toBe('all');
+  const cell = (spans: number, counted: CountAccuracy) => ({ counts: [spans], counted });
+  expect(mergeCountAccuracy([cell(3, 'all'), cell(4, 'all')])).toBe('all');
   expect(mergeCountAccuracy([cell(3, 'all'), cell(4, { atLeast: 4, atMost: 9 })])).toEqual({ atLeast: 7, atMost: 12 });
-  // One cell scanned 100 of 100 spans, and the other 50 of 200.
-  expect(mergeCountAccuracy([cell(100, 'all'), cell(200, { share: 0.25 })])).toEqual({ share: 0.5 });
-  expect(mergeCountAccuracy([cell(0, 'all'), cell(0, undefined, { blocks: 1, of: 4 })])).toEqual({ share: 0.25 });
 });
 
 test('the bounds of merged groups include the spans outside the listed groups', () => {

@@ -6,12 +6,7 @@ import type { CountAccuracy } from '../../src/common/api-types.ts';
  * the contradiction between these numbers and `counted`, or null if there is none.
  */
 export function findAccuracyError(counted: CountAccuracy, total: number, copies: number): string | null {
-  if (isSampled(counted)) return null;
   const { atLeast, atMost } = counted === 'all' ? { atLeast: total, atMost: total } : counted;
   if (atLeast <= total - copies && atMost === total) return null;
   return `counted ${total} spans, including ${copies} copies, but reported ${JSON.stringify(counted)}`;
 }
-
-/** Whether the counts are estimated from a sample. */
-export const isSampled = (counted: CountAccuracy): counted is Extract<CountAccuracy, { share: number }> =>
-  typeof counted === 'object' && 'share' in counted;

@@ -10,7 +10,7 @@ import { createStepsWithin, type TimeSteps } from '../../src/query/time/time-ste
 import type { Consistency } from '../../src/service/views/consistency.ts';
 import type { NodeReadApi } from '../../src/service/trace-store.ts';
 import { type ClientOptions, type ClientTarget, finalCheckClient } from './client.ts';
-import { findAccuracyError, isSampled } from './count-accuracy.ts';
+import { findAccuracyError } from './count-accuracy.ts';
 import {
   allMinutes,
   type CountedExport,
@@ -149,7 +149,7 @@ export class CountClients {
       isLong ? runInLaterSlice(target.store, consistency, query) : query(target.store),
       isLong ? longCountExtraMs : 0,
     );
-    const isComplete = response !== null && response.summarisedFrom === null && !isSampled(response.counted);
+    const isComplete = response !== null && response.summarisedFrom === null;
     recordOperation({ client, node: target.id, action: 'count', startMs, outcome: isComplete ? 'ok' : 'refused' });
     if (!isComplete) return null;
     this.counts.responses += 1;

@@ -5,7 +5,6 @@ import { everySpan } from '../../src/query/language/query.ts';
 import { createSingleStep } from '../../src/query/time/time-steps.ts';
 import type { Consistency } from '../../src/service/views/consistency.ts';
 import type { NodeReadApi } from '../../src/service/trace-store.ts';
-import { isSampled } from './count-accuracy.ts';
 
 export interface SpanIdGroups {
   readonly countsById: ReadonlyMap<string, number>;
@@ -27,6 +26,6 @@ export async function groupBySpanId(reader: NodeReadApi, consistency: Consistenc
   return {
     countsById: new Map(groups.map(({ value, calls: [count = 0] }) => [value, count])),
     counted,
-    isComplete: summarisedFrom === null && !isSampled(counted),
+    isComplete: summarisedFrom === null,
   };
 }

@@ -5,20 +5,16 @@ import { sortTraces } from '../../ui/views/traces/search.ts';
 import type { TraceOrder } from '../../ui/views/traces/search.ts';
 import { getRootDurationNs } from '../../ui/views/traces/trace-duration.ts';
 
-const createFoundTrace = (traceId: string, rootNs: string | undefined, durationNs: string): TraceOverview => ({
+const createFoundTrace = (traceId: string, rootNs: string, durationNs: string): TraceOverview => ({
   ...{ traceId, startNs: '1', durationNs, spans: 2, errors: 0, services: [] },
-  root: { service: 'shop', name: 'order', ...(rootNs === undefined ? {} : { durationNs: rootNs }) },
+  root: { service: 'shop', name: 'order', durationNs: rootNs },
 });
 
 test("uses the root span's duration, ignoring asynchronous work that continues after it", () => {
-  const traces = [
-    createFoundTrace('mailed later', '50', '900'),
-    createFoundTrace('slow', '80', '80'),
-    createFoundTrace('old node', undefined, '60'),
-  ];
-  expect(traces.map(getRootDurationNs)).toEqual([50, 80, 60]);
+  const traces = [createFoundTrace('mailed later', '50', '900'), createFoundTrace('slow', '80', '80')];
+  expect(traces.map(getRootDurationNs)).toEqual([50, 80]);
   expect(getRootDurationNs(createFoundTrace('no length', '0', '0'))).toBe(0);
-  expect(sortTraces(traces, 'longest').map(({ traceId }) => traceId)).toEqual(['slow', 'old node', 'mailed later']);
+  expect(sortTraces(traces, 'longest').map(({ traceId }) => traceId)).toEqual(['slow', 'mailed later']);
 });
 
 test('sorts by newest or oldest first', () => {

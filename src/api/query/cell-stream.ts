@@ -1,5 +1,5 @@
 /**
- * How a gateway runs a long query on a cell. Its request has `cellQueryHeader`, which older nodes ignore. A query that
+ * How a gateway runs a long query on a cell. Its request has `cellQueryHeader`. A query that
  * ends within one slice gets the route's normal response. Any other response has `cellStreamContentType`: lines of
  * progress, and then either a line with an error, or a line with the response's headers followed by its body.
  */

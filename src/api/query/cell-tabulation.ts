@@ -6,10 +6,10 @@ import type { RetainedTabulation } from '../../service/statistics.ts';
 /** Its keys are part of the wire format. */
 export interface CellTabulation extends Omit<RetainedTabulation, 'table'> {
   readonly table: EncodedMeasureTable;
-  /** Present if the steps depend on the time zone, which release 1.0.0 ignores. */
+  /** Present if the steps depend on the time zone. */
   readonly stepStartsMs?: readonly number[] | undefined;
-  /** Absent up to release 1.1.0. */
-  readonly reportsArchivedGap?: true;
+  /** Without this, a gateway of release 1.2.0 estimates the gap `expired; archived=true` itself. */
+  readonly reportsArchivedGap: true;
 }
 
 const packr = new Packr({ useRecords: false });

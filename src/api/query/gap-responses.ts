@@ -4,7 +4,6 @@ import { ArchiveFileError } from '../../common/archive-faults.ts';
 import { QuorateError } from '../../common/errors.ts';
 import { extendGapHeaders } from '../../common/gap-encoding.ts';
 import { type Gap, listFaults, type NotSearchedReason } from '../../common/gaps.ts';
-import type { CountAccuracy } from '../../common/api-types.ts';
 import type { SearchPageEnd } from '../../service/searches.ts';
 
 export interface HeaderSink extends Pick<FastifyReply, 'getHeaders'> {
@@ -32,16 +31,13 @@ export const markNotSearched = (reply: HeaderSink, reason: NotSearchedReason): v
 /** The fields in which statistics and listings describe how much of the data they cover. */
 export interface CoverageFields {
   readonly more?: boolean;
-  readonly counted?: CountAccuracy;
   readonly sample?: { readonly blocks: number; readonly of: number } | { readonly spans: number; readonly of: number };
   readonly summarisedFrom?: number | null;
   readonly searchedTo?: string | null;
 }
 
-export function findCoverageGaps({ more, counted, sample, summarisedFrom, searchedTo }: CoverageFields): Gap[] {
-  const isSample =
-    (typeof counted === 'object' && 'share' in counted) ||
-    (sample !== undefined && ('blocks' in sample ? sample.blocks : sample.spans) < sample.of);
+export function findCoverageGaps({ more, sample, summarisedFrom, searchedTo }: CoverageFields): Gap[] {
+  const isSample = sample !== undefined && ('blocks' in sample ? sample.blocks : sample.spans) < sample.of;
   const reasons = [
     ...(more === true ? ['limit' as const] : []),
     ...(isSample ? ['sample' as const] : []),

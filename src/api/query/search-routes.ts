@@ -156,13 +156,12 @@ function toPageEnd(
   readGaps: readonly Gap[],
   { request: { queryWarnings } }: FastifyReply,
 ): Omit<ResponseBody<typeof routes.searchTraces>, 'traces'> {
-  const { next, searchedToNs, isTruncated, patternBytes } = end;
+  const { next, searchedToNs, isTruncated } = end;
   return {
     searchedTo: searchedToNs === null ? null : String(searchedToNs),
     next,
     truncated: isTruncated,
     ...formatGapFields(mergeGaps(listPageGaps(end), readGaps)),
-    ...(patternBytes === undefined ? {} : { patternBytes }),
     ...(queryWarnings !== null && queryWarnings.length > 0 && { warnings: queryWarnings }),
   };
 }

@@ -15,10 +15,7 @@ import { type RawParameters, getStringParameter } from '../parameters/parameters
 import { parseCountParameter } from './parameters.ts';
 import type { CountSpans, MetricRequest, SpanCounts } from './span-counts.ts';
 
-export interface CellCounts extends Pick<
-  SpanCounts,
-  'searchedToNs' | 'isByMinute' | 'wholeFromNs' | 'isSample' | 'repeated'
-> {
+export interface CellCounts extends Pick<SpanCounts, 'searchedToNs' | 'isByMinute' | 'wholeFromNs' | 'repeated'> {
   readonly counts: SeriesCounts;
 }
 
@@ -26,9 +23,9 @@ export const cellCountsContentType = 'application/msgpack';
 const packr = new Packr({ useRecords: false });
 
 export async function encodeCellCounts(spanCounts: SpanCounts, executor: Executor): Promise<Buffer> {
-  const { series, searchedToNs, isByMinute, wholeFromNs, isSample = false, repeated = 0 } = spanCounts;
+  const { series, searchedToNs, isByMinute, wholeFromNs, repeated = 0 } = spanCounts;
   const counts = await executor.run(series.encodeCounts());
-  const cellCounts: CellCounts = { counts, searchedToNs, isByMinute, wholeFromNs, isSample, repeated };
+  const cellCounts: CellCounts = { counts, searchedToNs, isByMinute, wholeFromNs, repeated };
   return packr.pack(cellCounts);
 }
 

@@ -108,8 +108,7 @@ export async function tempoMetricRoutes<Reads extends Pick<TraceReadApi, 'search
     }
     const { table, ...result } = await evaluateMetric({ countSpans, runJob }, { spans, metric }, getGrid);
     const { series, isTruncated } = await runJob(collectSeries(table));
-    if (result.searchedToNs !== null || (result.isSample === true && table.rows.length === 0))
-      throw createMetricTimeoutError();
+    if (result.searchedToNs !== null) throw createMetricTimeoutError();
     return { ...result, series, warnings: isTruncated ? [...result.warnings, 'dropped-series'] : result.warnings };
   };
   const respond = async (
@@ -190,7 +189,9 @@ export async function tempoMetricRoutes<Reads extends Pick<TraceReadApi, 'search
 type RunJob = <Result>(job: SeriesJob<Result>) => Promise<Result>;
 type MetricWarning = SeriesWarning | 'dropped-series' | 'dropped-values';
 
-interface Completeness extends Freshness, SearchProgress, Pick<SpanCounts, 'isSample' | 'repeated'> {
+interface Completeness extends Freshness, SearchProgress, Pick<SpanCounts, 'repeated'> {
+  /** Only `compare()` samples. */
+  readonly isSample?: boolean;
   readonly warnings: readonly MetricWarning[];
 }
 
@@ -236,7 +237,6 @@ async function evaluateMetric(
     warnings: [...new Set([...left.warnings, ...right.warnings])],
     searchedToNs: mergeProgress([left.searchedToNs, right.searchedToNs]),
     isByMinute: left.isByMinute || right.isByMinute,
-    isSample: left.isSample === true || right.isSample === true,
     repeated: (left.repeated ?? 0) + (right.repeated ?? 0),
   };
 }
@@ -295,7 +295,6 @@ const warningMessages: Readonly<Record<MetricWarning, string>> = {
   'dropped-spans':
     'The query produced too many series to count all spans, so values and rankings may be wrong: add a filter, or group by fewer values.',
   'dropped-values': 'The spans have too many distinct values, so some were not counted: use a longer step.',
-  'unbucketed-values': 'A cell runs an older version that counts all values below 1 as 1: upgrade it.',
   'missing-cell': 'A cell is unavailable, so its spans were not counted.',
 };
 

@@ -141,9 +141,7 @@ export const timeRange = {
 /** The parameters of routes that count the spans of a time range to the nanosecond. */
 export const aggregationRange = {
   ...timeRange,
-  toInclusive: booleanField(
-    'Also count the spans that start exactly at `to`. Gateways use it, because cells of version 1.0.0 always do.',
-  ),
+  toInclusive: booleanField('Also count the spans that start exactly at `to`. Gateways use it.'),
 };
 
 /** The parameters of routes that follow the calendar. */

@@ -41,8 +41,6 @@ export class TracePager {
   #cursor: string | null = null;
   #searchedBackToNs: string | null = null;
   #usesLongQueries = false;
-  /** If set, a pattern was matched against only this many leading bytes of each value. */
-  patternBytes: number | null = null;
   /** Why the query may miss traces. */
   warnings: readonly string[] = [];
   /** The gaps of all pages so far. */
@@ -90,7 +88,6 @@ export class TracePager {
         throw new CommandError(`the search is making no progress on ${this.#url}: use --url to select another node`);
       this.#cursor = trailer.next;
       this.#searchedBackToNs = trailer.searchedTo;
-      this.patternBytes = trailer.patternBytes ?? null;
       this.warnings = trailer.warnings ?? this.warnings;
       this.gaps = mergeGaps(this.gaps, gaps);
       if (gaps.some(isPermanentGap))

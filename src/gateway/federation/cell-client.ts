@@ -5,7 +5,6 @@
 import type { Readable } from 'node:stream';
 import { json, text } from 'node:stream/consumers';
 import { type ErrorCode, errorCodes, isErrorCode, QuorateError } from '../../common/errors.ts';
-import { primaryAddressKeyword } from '../../query/language/keywords.ts';
 import type { CellState } from '../../config/cells-file.ts';
 import type { CellRequest } from '../cell.ts';
 import type { UpstreamHeaders } from '../credentials.ts';
@@ -61,12 +60,10 @@ export class CellClient {
 
   /** Sends an administrative request. Resolves with the body of a 200 response, or rejects with the cell's error. */
   async requestStream(request: ApiRequest): Promise<Readable> {
-    // Read from the leader, because a node that runs version 0.6.0 ignores `consistency` on these routes, and a
-    // follower may lag.
+    // A follower may lag, and lacks the progress of the other members.
     const response = await this.send({ ...request, shouldPreferLeader: request.method === undefined });
     if (response.status === 200) return response.body;
-    const error = await this.readError(response);
-    throw error.code === 'no-such-path' ? new OldVersionError('does not support this request') : error;
+    throw await this.readError(response);
   }
 
   async requestJson<Body>(request: ApiRequest): Promise<Body> {
@@ -78,35 +75,10 @@ export class CellClient {
   }
 }
 
-export class OldVersionError extends QuorateError {
-  constructor(limitation: string) {
-    super('conflict', `it runs an older version of Quorate, which ${limitation}: upgrade it`);
-  }
-}
-
-/** Returns a rejection handler that replaces an `OldVersionError` with `fallback`. */
-export const ignoreOldVersion =
-  <Value>(fallback: Value) =>
-  (error: unknown): Value => {
-    if (error instanceof OldVersionError) return fallback;
-    throw error;
-  };
-
 /** Parses a cell's error response, which is JSON or, in some compatibility APIs, plain text. */
 function parseCellError(cell: string, status: number, body: string): QuorateError {
   const { code, message = body.slice(0, maxErrorLength), ...details } = parseErrorFields(body);
   const errorCode = typeof code === 'string' && isErrorCode(code) ? code : toErrorCode(status);
-  // The gateway has parsed the query, so the field is valid.
-  if (typeof message === 'string' && /^Unknown field `(?:fields|span_id|parent_span_id|status_message)`/.test(message))
-    return new QuorateError(
-      'bad-request',
-      `cell ${cell} runs an older version of Quorate, which lacks span_id, parent_span_id, status_message and the key failed: upgrade it, or quote the name to read an attribute`,
-    );
-  if (typeof message === 'string' && message.startsWith(`Unknown field \`${primaryAddressKeyword}\``))
-    return new QuorateError(
-      'bad-request',
-      `cell ${cell} runs an older version of Quorate, which cannot evaluate the \`to:\` of a rule for this gateway: upgrade it`,
-    );
   const hasMessage = typeof message === 'string' && message !== '';
   return new QuorateError(errorCode, hasMessage ? message : `${cell} returned an error without a message`, { details });
 }

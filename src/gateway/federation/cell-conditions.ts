@@ -1,21 +1,12 @@
 /** Turns span conditions into queries that a gateway can send to its cells. */
 import { findAgentKeyword } from '../../query/language/agent-keywords.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
-import { isColumnKey } from '../../query/language/group-key.ts';
-import { columnKeysMarker } from '../../query/language/keywords.ts';
 import { everySpan, type SpanCondition, type TraceCondition } from '../../query/language/query.ts';
 
 export const formatCondition = (spans: SpanCondition): string =>
   formatQuery({ traces: { kind: 'some', spans }, lastMs: null }) || '{}';
 
-/** Makes a cell reject the query if it would misread one of the request's keys. */
-export const markColumnKeys = (q: string, keys: readonly string[]): string =>
-  keys.some(isColumnKey) ? columnKeysMarker + q : q;
-
-/**
- * Returns a condition to format for a cell's deletion route. That route reads `to:` as the primary address in every
- * release, whereas release 1.1.0 rejects the explicit keyword.
- */
+/** Returns a condition to format for a cell's deletion route, which reads `to:` as the primary address. */
 export function toDeletionSpelling(traces: TraceCondition): TraceCondition {
   if ('operands' in traces) return { ...traces, operands: traces.operands.map(toDeletionSpelling) };
   return 'spans' in traces ? { ...traces, spans: omitPrimaryFlags(traces.spans) } : traces;

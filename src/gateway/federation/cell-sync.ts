@@ -14,9 +14,9 @@ import { decodeJournal } from '../../store/log/journal-chain.ts';
 import { getDeletionTenant } from '../../store/log/tombstone-record.ts';
 import { defaultTenant } from '../../common/tenants.ts';
 import { type CellAdmin, type CellFailure, createCellsError } from './cell-admin.ts';
-import { type CellClient, ignoreOldVersion, OldVersionError } from './cell-client.ts';
+import type { CellClient } from './cell-client.ts';
 import { deleteInCell, DeletionPlan } from './deletion-plan.ts';
-import { type FederatedHold, fetchHolds, lacksTrace, placeHoldWithoutLookup } from './federated-holds.ts';
+import { type FederatedHold, lacksTrace, placeHoldWithoutLookup } from './federated-holds.ts';
 
 export interface CellSyncOptions {
   readonly clock: Clock;
@@ -85,23 +85,13 @@ async function copyHold(cell: CellClient, { traceId, ticket }: FederatedHold): P
 async function listAffectedTenants(cell: CellClient): Promise<string[]> {
   const download = (path: string): Promise<Buffer> =>
     cell.requestStream({ path, accept: 'application/octet-stream' }).then(buffer);
-  try {
-    const deletions = await download('/api/v1/deletions/traces?consistency=linearizable');
-    const journal = await download('/api/v1/cluster/archive/journal');
-    const holds = decodeJournal(journal, 'the archive journal')
-      .map(({ payload }) => decodeArchiveRecord(payload))
-      .flatMap((record) => (record.what === 'holds' ? record.added : []));
-    return [
-      ...decodeDeletions(deletions, 'the list of deletions').parts.map(getDeletionTenant),
-      ...holds.map(getHoldTenant),
-    ];
-  } catch (error) {
-    if (!(error instanceof OldVersionError)) throw error;
-    // Releases without these routes have no tenants, and the oldest ones have no deletions either.
-    const { holds } = await fetchHolds(cell).catch(ignoreOldVersion({ holds: [] }));
-    const { deletions } = await cell
-      .requestJson<{ readonly deletions: readonly unknown[] }>({ path: '/api/v1/deletions' })
-      .catch(ignoreOldVersion({ deletions: [] }));
-    return holds.length + deletions.length > 0 ? [defaultTenant] : [];
-  }
+  const deletions = await download('/api/v1/deletions/traces?consistency=linearizable');
+  const journal = await download('/api/v1/cluster/archive/journal');
+  const holds = decodeJournal(journal, 'the archive journal')
+    .map(({ payload }) => decodeArchiveRecord(payload))
+    .flatMap((record) => (record.what === 'holds' ? record.added : []));
+  return [
+    ...decodeDeletions(deletions, 'the list of deletions').parts.map(getDeletionTenant),
+    ...holds.map(getHoldTenant),
+  ];
 }

@@ -215,7 +215,7 @@ function requireSameTenant(
   );
   throw new QuorateError(
     'conflict',
-    `nothing was deleted, because this request does not select the same tenant everywhere (${selections.join('; ')}): upgrade all cells, and configure the same tenants on them and on the gateway`,
+    `nothing was deleted, because this request does not select the same tenant everywhere (${selections.join('; ')}): configure the same tenants on all cells and on the gateway`,
   );
 }
 

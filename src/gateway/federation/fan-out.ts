@@ -167,15 +167,8 @@ export class CellFanOut {
     return (await Promise.all(requests)).filter((response) => response !== null);
   }
 
-  /** Fetches JSON from all cells. If a node of an older version rejects `newParameters`, retries without them. */
-  async fetchJson<Body>(path: string, parameters: CellParameters, newParameters: CellParameters = {}): Promise<Body[]> {
-    const requests = this.cellNames.map((cell) =>
-      this.fetchFromCell(cell, path, { ...parameters, ...newParameters }).catch((error: unknown) => {
-        if (!isBadRequest(error) || Object.keys(newParameters).length === 0) throw error;
-        return this.fetchFromCell(cell, path, parameters);
-      }),
-    );
-    return (await Promise.all(requests)).filter((response) => response !== null).map(parseJsonBody) as Body[];
+  async fetchJson<Body>(path: string, parameters: CellParameters): Promise<Body[]> {
+    return (await this.fetchAll(path, parameters)).map(parseJsonBody) as Body[];
   }
 
   /**
@@ -319,8 +312,5 @@ export const formatRangeParameters = ({ fromNs, toNs }: TimeRangeNs): { from: st
   to: formatNsParameter(toNs),
 });
 
-/**
- * Accompanies `formatRangeParameters` in requests for aggregations, whose `to` is otherwise exclusive. Cells of release
- * 1.0.0 ignore it, and always include the end.
- */
+/** Accompanies `formatRangeParameters` in requests for aggregations, whose `to` is otherwise exclusive. */
 export const closedRangeParameter = { toInclusive: 'true' } as const;

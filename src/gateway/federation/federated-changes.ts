@@ -35,9 +35,9 @@ export const createFederatedChanges = ({ getClientOptions }: ClientOptionsProvid
     const reports = responses.flatMap(({ changes, looked }) =>
       looked === null ? [] : changes.map((change) => ({ change, analyzedRange: looked })),
     );
-    // A single cell has already counted all calls, unless it runs an older version, which reports no baseline.
+    // A single cell has already counted all calls.
     const results =
-      responses.length === 1 && reports.every(({ change }) => change.baseline !== undefined)
+      responses.length === 1
         ? [reports.map(({ change }) => change)]
         : await confirmSequentially(deduplicateReports(reports), context);
     const changes = removeRepeatedChanges(results.flatMap((result) => result ?? [])).toSorted(compareOngoingFirst);

@@ -15,7 +15,7 @@ import {
   formatCells,
   toCellFailure,
 } from './cell-admin.ts';
-import { type CellClient, OldVersionError } from './cell-client.ts';
+import type { CellClient } from './cell-client.ts';
 
 export interface FederatedHold extends Hold {
   /** The cells that have recorded the hold. */
@@ -115,14 +115,8 @@ export const lacksTrace = (cell: CellClient, body: object): Promise<boolean> =>
     (error: unknown) => hasNoSpans(toCellFailure(cell, error)),
   );
 
-export async function placeHoldWithoutLookup(cell: CellClient, body: object): Promise<HoldList> {
-  try {
-    return await cell.requestJson({ method: 'POST', path: `${path}?allowMissing=true`, body });
-  } catch (error) {
-    const isParameterIgnored = error instanceof QuorateError && error.code === 'not-found';
-    throw isParameterIgnored ? new OldVersionError('cannot hold spans that arrive later') : error;
-  }
-}
+export const placeHoldWithoutLookup = (cell: CellClient, body: object): Promise<HoldList> =>
+  cell.requestJson({ method: 'POST', path: `${path}?allowMissing=true`, body });
 
 /** `ticket` may be null if the trace has only one hold. */
 export async function releaseHold(

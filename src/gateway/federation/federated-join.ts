@@ -6,7 +6,6 @@ import { snapshotHeader } from '../../api/query/cell-stream.ts';
 import { decodeJoinResult, type JoinResult } from '../../api/query/join-result.ts';
 import type { JoinStep } from '../../api/v1/join-route.ts';
 import { routes } from '../../api/v1/routes.ts';
-import { QuorateError } from '../../common/errors.ts';
 import { type Gap, selectGaps } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { nsPerHour, nsPerMs } from '../../common/units.ts';
@@ -52,7 +51,6 @@ export class FederatedJoinSource implements RemoteJoinSource {
   readonly #fanOut: CellFanOut;
   readonly #snapshot: Map<string, LogIndex>;
   readonly #view: Pick<ReadView, 'executor' | 'visibility'>;
-  #hasOlderCell = false;
   #retainedFromMs = 0;
 
   /** `snapshot` holds the last visible log index of each cell. */
@@ -67,7 +65,7 @@ export class FederatedJoinSource implements RemoteJoinSource {
   }
 
   async findExpired(among: TraceIdSet, sink: TraceSink, deadlineMs: number): Promise<boolean> {
-    if (this.#retainedFromMs === 0 && !this.#hasOlderCell) return true;
+    if (this.#retainedFromMs === 0) return true;
     const request = { condition: everySpan, time: allTime, among, deadlineMs };
     if ((await this.#findTraces('expired', request, sink)).state !== 'complete') return false;
     const time = { fromNs: 0n, toNs: this.#retainedFromNs + rootlessMarginNs };
@@ -130,7 +128,7 @@ export class FederatedJoinSource implements RemoteJoinSource {
 
   async #runStep(select: JoinStep['select'], request: StepRequest, limit: number): Promise<JoinResult[]> {
     const { condition, time, among, near, times, partition, deadlineMs } = request;
-    if (this.#hasOlderCell || !isExpressible(condition)) return [unsupported];
+    if (!isExpressible(condition)) return [unsupported];
     const step: JoinStep = {
       select,
       q: formatCondition(toQueryLanguageCondition(this.#view.visibility.restrictSpans(condition))),
@@ -162,9 +160,7 @@ export class FederatedJoinSource implements RemoteJoinSource {
     } catch (error) {
       // A derived condition can exceed the limits of a query.
       if (isBadRequest(error)) return unsupported;
-      if (!(error instanceof QuorateError) || !['no-such-path', 'method-not-allowed'].includes(error.code)) throw error;
-      this.#hasOlderCell = true;
-      return unsupported;
+      throw error;
     }
   }
 }

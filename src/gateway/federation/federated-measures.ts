@@ -5,9 +5,8 @@
  */
 import { type CellTabulation, decodeCellTabulation } from '../../api/query/cell-tabulation.ts';
 import { routes } from '../../api/v1/routes.ts';
-import type { ArchiveScanEstimate } from '../../common/api-types.ts';
-import { badRequest, QuorateError } from '../../common/errors.ts';
-import { archivedGap, type Gap, hasGap, mergeGaps } from '../../common/gaps.ts';
+import { badRequest } from '../../common/errors.ts';
+import { mergeGaps } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { formatMeasure } from '../../common/measures.ts';
 import type { Executor } from '../../platform/executor.ts';
@@ -31,7 +30,6 @@ import { selectMeasuredRecords, tabulateSpans } from '../../query/measure/tabula
 import { getStepRange } from '../../query/time/step-grid.ts';
 import type { RetainedTabulation } from '../../service/statistics.ts';
 import { type AggregationResult, type Consistency, withFreshness } from '../../service/views/consistency.ts';
-import { markColumnKeys } from './cell-conditions.ts';
 import {
   CellFanOut,
   type CellParameters,
@@ -105,10 +103,7 @@ function mergeCellTables(
   const table = new MeasureTable(planMeasures(query), { memory });
   const { distinctState, groupPartition, rowPartition, valuePartition } = table.plan;
   const parameters = {
-    q: markColumnKeys(formatQuery({ traces, lastMs: null }), [
-      ...by,
-      ...table.plan.distincts.filter((key) => key !== null),
-    ]),
+    q: formatQuery({ traces, lastMs: null }),
     ...formatRangeParameters(time),
     ...closedRangeParameter,
     measure: measures.map(formatMeasure),
@@ -117,7 +112,6 @@ function mergeCellTables(
     heatmap,
     mergeable: 'true',
     selectedGroups: selectedGroups?.join(',') ?? null,
-    // Release 1.0.0 ignores the remaining parameters, and sends all its groups with sketches.
     distinctState,
     groupPartition: groupPartition && formatPartition(groupPartition),
     rowPartition: rowPartition && formatPartition(rowPartition),
@@ -137,18 +131,8 @@ function mergeCellTables(
       completeFromMs: Math.max(0, ...cells.map(({ completeFromMs }) => completeFromMs)),
       retainedFromMs: Math.max(0, ...cells.map(({ retainedFromMs }) => retainedFromMs)),
     };
-    const isArchiveUnknown = cells.some(({ reportsArchivedGap }) => reportsArchivedGap !== true);
-    const needsCheck = isArchiveUnknown && hasGap(fanOut.rangeFreshness.gaps, 'expired');
-    const archivedGaps = needsCheck ? await findArchivedGaps(fanOut, query) : [];
-    return withFreshness({ result, gaps: archivedGaps }, fanOut.rangeFreshness);
+    return { result, ...fanOut.rangeFreshness };
   });
-}
-
-/** Cells of release 1.1.0 report only that spans have expired, and not that they are in the archive. */
-async function findArchivedGaps(fanOut: CellFanOut, { time }: MeasureQuery): Promise<Gap[]> {
-  const range = formatRangeParameters({ ...time, toNs: time.toNs === time.fromNs ? time.toNs + 1n : time.toNs });
-  const estimates = await fanOut.fetchJson<ArchiveScanEstimate>(routes.estimateArchiveSearch.path, range);
-  return estimates.some(({ files, sizeHidden }) => files > 0 || sizeHidden === true) ? [archivedGap] : [];
 }
 
 /** Yields tables of the cells, each with the step of the query that is its first. */
@@ -158,9 +142,7 @@ async function* fetchTabulations(
   query: MeasureQuery,
 ): AsyncGenerator<readonly [CellTabulation, number]> {
   const fetchAll = async (overrides: CellParameters): Promise<CellTabulation[]> => {
-    const responses = await fanOut
-      .fetchAll(routes.aggregateSpans.path, { ...parameters, ...overrides })
-      .catch(explainOldCell);
+    const responses = await fanOut.fetchAll(routes.aggregateSpans.path, { ...parameters, ...overrides });
     return responses.map(({ body }) => decodeCellTabulation(body));
   };
   if (query.zonedSteps === undefined || query.stepMs === null) {
@@ -176,7 +158,7 @@ async function* fetchTabulations(
     for (const cell of cells) yield [cell, 0];
     return;
   }
-  // A cell runs release 1.0.0, or has another version of the time zone database. Each step then needs its own request.
+  // A cell has another version of the time zone database. Each step then needs its own request.
   const grid = createMeasureGrid(query);
   for (let position = grid.count - 1; position >= 0; position -= 1) {
     const range = formatRangeParameters(getStepRange(grid, position));
@@ -184,9 +166,4 @@ async function* fetchTabulations(
     // A long query must not keep the permit for large responses between its requests.
     fanOut.release();
   }
-}
-
-function explainOldCell(error: unknown): never {
-  if (!(error instanceof QuorateError) || error.code !== 'no-such-path') throw error;
-  throw new QuorateError('unavailable', 'a cell runs an older version that does not support aggregations: upgrade it');
 }

@@ -6,7 +6,6 @@ import type { FastifyInstance } from 'fastify';
 import { type CellCounts, cellCountsContentType, decodeCellCounts } from '../../api/tempo/cell-counts.ts';
 import { type MetricRouteOptions, tempoMetricRoutes } from '../../api/tempo/metric-routes.ts';
 import type { CountSpans, MetricRequest } from '../../api/tempo/span-counts.ts';
-import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { nsPerSecond } from '../../common/units.ts';
 import { mergeProgress } from '../../query/merge.ts';
@@ -17,7 +16,7 @@ import {
   getMetricSpanCondition,
 } from '../../query/traceql/metrics.ts';
 import { isSameGrid, MetricSeries } from '../../query/traceql/series.ts';
-import { CellFanOut, type CellResponse, type CellParameters } from './fan-out.ts';
+import { CellFanOut, type CellParameters } from './fan-out.ts';
 import { type ClientOptionsProvider, FederatedReads } from './federated-reads.ts';
 import { withRangeGaps } from '../../service/range-gaps.ts';
 import { withSplitRecordGaps } from './unjoined-traces.ts';
@@ -59,7 +58,7 @@ export async function federatedMetricRoutes(
           const responses = await fanOut.fetchAll(routeOptions.url ?? '', parameters, {
             accept: cellCountsContentType,
           });
-          return responses.map(parseCellCounts);
+          return responses.map(({ body }) => decodeCellCounts(body));
         };
         const hasSubMinuteGrid = !isSameGrid(getGrid(false), getGrid(true));
         let responses = await fetchCounts(!hasSubMinuteGrid);
@@ -76,8 +75,7 @@ export async function federatedMetricRoutes(
           isByMinute,
           searchedToNs: mergeProgress(responses.map(({ searchedToNs }) => searchedToNs)),
           wholeFromNs: mergeProgress(responses.map(({ wholeFromNs }) => wholeFromNs)),
-          isSample: responses.some(({ isSample }) => isSample),
-          repeated: responses.reduce((sum, { repeated: resentSpanCount = 0 }) => sum + resentSpanCount, 0),
+          repeated: responses.reduce((sum, { repeated = 0 }) => sum + repeated, 0),
         };
       });
       return withSplitRecordGaps(clientOptions, null, { condition, time, visitedRecords }, aggregation);
@@ -97,13 +95,5 @@ function toRangeParameters({ time: { startNs, endNs }, getGrid }: MetricRequest)
   return { start: formatTime(startNs), end: formatTime(endNs), since: null, step: Number(getGrid(false).stepNs) / 1e9 };
 }
 
-/** Whole seconds are sent as seconds, because nodes before version 0.3.1 accept nothing else. */
+/** Nodes read a short number as seconds, so a time near the epoch must not be sent in nanoseconds. */
 const formatTime = (ns: bigint): bigint => (ns % nsPerSecond === 0n ? ns / nsPerSecond : ns);
-
-function parseCellCounts({ cell, headers, body }: CellResponse): CellCounts {
-  if (headers['content-type'] === cellCountsContentType) return decodeCellCounts(body);
-  throw new QuorateError(
-    'unavailable',
-    `a node in cell ${cell} runs an older version that does not support metrics queries through a gateway: upgrade it`,
-  );
-}

@@ -65,7 +65,7 @@ export class FederatedReads implements TraceReadApi {
     this.#services = services;
     this.progress = options.cellQueries?.query.progress;
     this.executor = options.executor;
-    // The cells filter by tenant. A tenant condition in a query would match nothing on nodes of earlier releases.
+    // The cells filter by tenant.
     this.#visibility = Visibility.forServices(services);
     this.searches = new FederatedSearchService(options, this.#visibility);
     this.statistics = createFederatedStatistics(options, this.searches);

@@ -32,7 +32,7 @@ import { sampleTraces, type TraceSample } from '../../query/search/trace-sample.
 import type { TimeRangeNs } from '../../query/time/time-range.ts';
 import type { Visibility } from '../../query/visibility.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
-import { createArchiveUnreadableError, requireArchiveHeader } from '../../service/archive/archive-lookup.ts';
+import { requireArchiveHeader } from '../../service/archive/archive-lookup.ts';
 import { type Consistency, type Freshness, withFreshness } from '../../service/views/consistency.ts';
 import {
   createInvalidTokenError,
@@ -44,10 +44,8 @@ import { canMissingDataPreventMatch } from '../../service/partial-match.ts';
 import { type TraceStream, markArchived, prependResult, type SearchPageRequest } from '../../service/searches.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import { toHex } from '../../store/record.ts';
-import type { MemberStatus } from '../member.ts';
 import {
   CellFanOut,
-  createCellUnavailableError,
   type FanOutOptions,
   type CellResponse,
   type CellParameters,
@@ -82,8 +80,6 @@ interface SearchState {
   readonly tokenSnapshot?: ReadonlyMap<string, LogIndex> | undefined;
   /** The gaps that any cell has reported. */
   gaps: readonly Gap[];
-  /** See `SearchPageEnd.patternBytes`. */
-  patternBytes?: number | undefined;
   /** The IDs of traces found in a cell's archive. Null if archives are not searched. */
   readonly archivedTraceIds: Set<string> | null;
 }
@@ -129,19 +125,9 @@ export class FederatedSearchService implements NodeSearches {
   async estimateArchiveSearch(time: TimeRangeNs): Promise<ArchiveScanEstimate> {
     const parameters = formatRangeParameters(time);
     const responses = await CellFanOut.run(this.#options, null, (fanOut) =>
-      Promise.all(
-        fanOut.cellNames.map((cell) =>
-          fanOut
-            .fetchFromCell(cell, '/api/v1/traces/archived', parameters, requireArchiveOptions)
-            .catch((error: unknown) => {
-              // Older versions reject the request.
-              if (!isBadRequest(error)) throw error;
-              return null;
-            }),
-        ),
-      ),
+      fanOut.fetchAll('/api/v1/traces/archived', parameters, requireArchiveOptions),
     );
-    const estimates = responses.filter((response) => response !== null).map(parseJsonBody) as ArchiveScanEstimate[];
+    const estimates = responses.map(parseJsonBody) as ArchiveScanEstimate[];
     return {
       hasArchive: estimates.some(({ hasArchive }) => hasArchive),
       files: estimates.reduce((sum, { files }) => sum + files, 0),
@@ -229,8 +215,7 @@ export class FederatedSearchService implements NodeSearches {
         { traces, time, limit: request.limit, after: continuation?.position ?? null },
         { ...options, memory, ...(request.visit && { visit: request.visit }) },
       );
-      const { next, ...progress } = yield* markArchived(results, state.archivedTraceIds ?? new Set());
-      const end = { ...progress, patternBytes: state.patternBytes };
+      const { next, ...end } = yield* markArchived(results, state.archivedTraceIds ?? new Set());
       if (next === null) return { ...end, next, gaps: options.findRangeGaps?.(time) ?? [] };
       const token = encodePageToken(request.query, { snapshot: emptyReadSnapshot, time, position: next });
       return {
@@ -354,8 +339,7 @@ async function* findCandidatesInCell(
     const request = { ...parameters, limit, after };
     const response = await retryWhileBehind(() => fetchPage(cell, request, fanOut, state), minIndex, fanOut.clock);
     if (response === null) return;
-    const { traces, searchedTo, next, patternBytes, ...gapFields } = parseJsonBody(response) as CellPage;
-    state.patternBytes ??= patternBytes;
+    const { traces, searchedTo, next, ...gapFields } = parseJsonBody(response) as CellPage;
     // The cell's search covered the log at least up to this index. Spans that arrive later appear on no page.
     if (!state.snapshot.has(cell)) state.snapshot.set(cell, getAppliedIndex(response));
     state.gaps = mergeGaps(state.gaps, addCellToGaps(cell, parseGapFields(gapFields).filter(isRelevant)));
@@ -372,7 +356,7 @@ async function* findCandidatesInCell(
   }
 }
 
-/** If a cell has no archive, or runs an older version, only its log is searched. */
+/** If a cell has no archive, only its log is searched. */
 async function fetchPage(
   cell: string,
   parameters: CellParameters,
@@ -387,13 +371,7 @@ async function fetchPage(
     if (!isBadRequest(error)) throw error;
   }
   // If the request is invalid regardless of `archive`, this rejects with `bad-request` too.
-  const logPage = await fanOut.fetchFromCell(cell, path, parameters);
-  // An older node without `--archive` returns 400 even if its cluster is archiving. Any member can report that:
-  // `holdsBack` means that entries do not expire until they are archived.
-  const status = await fanOut.fetchFromCell(cell, '/api/v1/cluster', {});
-  if (status === null) return null;
-  if ((parseJsonBody(status) as MemberStatus).archive?.holdsBack !== true) return logPage;
-  throw createCellUnavailableError(cell, createArchiveUnreadableError());
+  return fanOut.fetchFromCell(cell, path, parameters);
 }
 
 /** A gateway has no logs of its own. */

@@ -1,7 +1,6 @@
 /** Listings and statistics across cells. Each cell counts its own spans, and the gateway merges the counts. */
 import { createBugError, QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
-import { canBePathParameter } from '../../common/path-parameters.ts';
 import { nsPerMs } from '../../common/units.ts';
 import { type AttributeNameList, mergeAttributeNames } from '../../query/statistics/attribute-names.ts';
 import { attributeValueAggregation, type AttributeValueList } from '../../query/statistics/attribute-values.ts';
@@ -35,7 +34,6 @@ import { type TimeRangeMs, type TimeRangeNs, toTimeRangeNs } from '../../query/t
 import type { Consistency, AggregationResult } from '../../service/views/consistency.ts';
 import { readServiceMap } from '../../service/service-map.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
-import { markColumnKeys } from './cell-conditions.ts';
 import {
   CellFanOut,
   closedRangeParameter,
@@ -58,7 +56,7 @@ import { computeTraceHistogram, groupTraceSpans } from '../../service/trace-stat
 const maxExactMapSpans = 5_000;
 const maxExactMapTraces = 500;
 
-/** Cells before release 2.0.0 compute the durations too. */
+/** A cell of release 1.2.0 ignores this, and computes the durations too. */
 const namesOnlyParameter = { namesOnly: 'true' } as const;
 
 type NodeStatistics = TraceReadApi['statistics'];
@@ -113,13 +111,11 @@ export function createFederatedStatistics(options: MeasureOptions, searches: Fed
       ),
     listAttributeValues: (consistency, time, request) =>
       runAggregation(consistency, async (fanOut) => {
-        const { key, ...filter } = request;
-        // Earlier releases accept the key only in the path.
-        const [path, parameters] = canBePathParameter(key)
-          ? [`/api/v1/attributes/${encodeURIComponent(key)}/values`, filter]
-          : ['/api/v1/attributes/values', { ...filter, key }];
         return attributeValueAggregation.merge(
-          await fanOut.fetchJson<AttributeValueList>(path, { ...toRangeParameters(time), ...parameters }),
+          await fanOut.fetchJson<AttributeValueList>('/api/v1/attributes/values', {
+            ...toRangeParameters(time),
+            ...request,
+          }),
           request,
         );
       }),
@@ -137,7 +133,7 @@ export function createFederatedStatistics(options: MeasureOptions, searches: Fed
       return runCount(consistency, { query, steps, visitedRecords }, async (fanOut) => {
         const q = formatQuery({ traces: query, lastMs: null });
         const by = formatGroupKey(key);
-        const parameters = { q: markColumnKeys(q, [by]), by, limit: limits.statisticsSeriesMax };
+        const parameters = { q, by, limit: limits.statisticsSeriesMax };
         const results = await fetchForSteps<SpanGroupsResult>(fanOut, '/api/v1/groups', steps, parameters);
         return groupAggregation.merge(results, request);
       });
@@ -174,11 +170,11 @@ export function createFederatedStatistics(options: MeasureOptions, searches: Fed
     const spans = { condition, time: steps.time, visitedRecords };
     const count = await withSplitRecordGaps(options, consistency, spans, runAggregation(consistency, fetchResult));
     const dependsOnRecords = toRecordCondition(condition, { includesNegated: true }) !== null;
-    if (!dependsOnRecords || !hasGap(count.gaps, 'split-records') || isEstimate(count.result)) return count;
+    if (!dependsOnRecords || !hasGap(count.gaps, 'split-records')) return count;
     const atMost = await CellFanOut.run(options, consistency, async (fanOut) => {
       for (const relaxed of new Set([relaxRecordTests(condition, null) ?? everySpan, everySpan])) {
         const upper = await fetchHistogram(fanOut, steps, { kind: 'some', spans: relaxed });
-        if (!isEstimate(upper) && upper.searchedTo === null) return sumCounts(upper.counts);
+        if (upper.searchedTo === null) return sumCounts(upper.counts);
       }
       throw new QuorateError('unavailable', 'the cells could not count all spans in time: use a shorter time range');
     });
@@ -192,7 +188,8 @@ export function createFederatedStatistics(options: MeasureOptions, searches: Fed
     time: TimeRangeNs,
   ): Promise<SampledCallGraph> {
     const range = formatRangeParameters(time);
-    const responses = await fanOut.fetchJson<SampledCallGraph>('/api/v1/map', range, {
+    const responses = await fanOut.fetchJson<SampledCallGraph>('/api/v1/map', {
+      ...range,
       addresses: 'false',
       ...closedRangeParameter,
     });
@@ -225,9 +222,6 @@ export function createFederatedStatistics(options: MeasureOptions, searches: Fed
   }
 }
 
-const isEstimate = ({ counted }: Pick<HistogramResult, 'counted'>): boolean =>
-  typeof counted === 'object' && 'share' in counted;
-
 async function fetchHistogram(fanOut: CellFanOut, steps: TimeSteps, query: TraceCondition): Promise<HistogramResult> {
   const q = formatQuery({ traces: query, lastMs: null });
   const results = await fetchForSteps<HistogramResult>(fanOut, '/api/v1/traces/histogram', steps, { q });
@@ -247,19 +241,12 @@ async function fetchRates(
 ): Promise<CallRatesResult> {
   const { by, service, kinds } = grouping;
   if (service === null) {
-    const newParameters = by === 'address' ? { by, ...hints } : hints;
-    const rates = await fetchForSteps<CallRatesResult>(fanOut, '/api/v1/services', steps, {}, newParameters);
+    const parameters = by === 'address' ? { by, ...hints } : hints;
+    const rates = await fetchForSteps<CallRatesResult>(fanOut, '/api/v1/services', steps, parameters);
     return callRateAggregation.merge(rates, { steps, grouping });
   }
-  // Nodes up to version 1.0.0-rc.2 accept the service only in the path.
-  const [path, parameters]: [string, CellParameters] = canBePathParameter(service)
-    ? [`/api/v1/services/${encodeURIComponent(service)}/red`, {}]
-    : ['/api/v1/services/red', { service }];
-  const cellBy = kinds === undefined ? by : 'operation';
-  const results =
-    cellBy === 'call'
-      ? await fetchForSteps<CallRatesResult>(fanOut, path, steps, parameters, { by: cellBy })
-      : await fetchForSteps<CallRatesResult>(fanOut, path, steps, { ...parameters, by: cellBy }, hints);
+  const parameters = { service, by: kinds === undefined ? by : 'operation', ...hints };
+  const results = await fetchForSteps<CallRatesResult>(fanOut, '/api/v1/services/red', steps, parameters);
   return callRateAggregation.merge(kinds === undefined ? results : results.map(filterByKind), { steps, grouping });
 
   /** Only per-operation series carry a span kind, which is why they are requested even when grouping by service. */
@@ -287,22 +274,17 @@ const toRangeParameters = ({ fromMs, toMs }: TimeRangeMs): CellParameters => ({
   to: formatMsAsNs(toMs),
 });
 
-/**
- * Like `CellFanOut.fetchJson`, but gives all cells identical steps and an identical time range, to the nanosecond.
- * `recentParameters` are those that older nodes may reject.
- */
-function fetchForSteps<Body>(
+/** Like `CellFanOut.fetchJson`, but gives all cells identical steps and an identical time range, to the nanosecond. */
+const fetchForSteps = <Body>(
   fanOut: CellFanOut,
   path: string,
   { time, fromMs, stepMs }: TimeSteps,
   parameters: CellParameters = {},
-  recentParameters: CellParameters = {},
-): Promise<Body[]> {
-  const newParameters = { ...recentParameters, ...closedRangeParameter };
-  const { from, to } = formatRangeParameters(time);
-  const stepParameters = { ...parameters, from, to, step: stepMs };
-  if (createStepsWithin(time, stepMs).fromMs === fromMs) return fanOut.fetchJson(path, stepParameters, newParameters);
-  const stepsFrom = formatMsAsNs(fromMs);
-  // Nodes before version 0.4.0 do not support `stepsFrom`, and count the whole first step.
-  return fanOut.fetchJson(path, { ...stepParameters, from: stepsFrom }, { ...newParameters, from, stepsFrom });
-}
+): Promise<Body[]> =>
+  fanOut.fetchJson(path, {
+    ...parameters,
+    ...formatRangeParameters(time),
+    ...closedRangeParameter,
+    step: stepMs,
+    stepsFrom: createStepsWithin(time, stepMs).fromMs === fromMs ? null : formatMsAsNs(fromMs),
+  });

@@ -2,7 +2,7 @@
  * AI agent usage across cells. Only a whole trace shows which spans report the same call, and to which agent a call
  * belongs. Each cell counts the traces that it alone stores, and the gateway joins and counts the others.
  *
- * If there are too many of those, or a cell runs an earlier release, each cell counts its part of every trace, and the
+ * If there are too many of those, each cell counts its part of every trace, and the
  * result is marked as approximate. The gateway then counts only the totals that agents report, without pricing them.
  */
 import { computeCost, type ModelRates, parseRates } from '../../api/prices/model-rates.ts';
@@ -63,9 +63,8 @@ export async function computeFederatedUsage(
   if (request.sources !== undefined)
     throw badRequest('sources and excludeTraces apply to one cell: send the request to a node');
   return CellFanOut.run(options, consistency, async (fanOut) => {
-    // Releases before 0.7.0 reject unknown parameters.
-    const fetchUsage = (newParameters: CellParameters): Promise<UsageResponse[]> =>
-      fanOut.fetchJson('/api/v1/usage', parameters, { ...newParameters, ...closedRangeParameter });
+    const fetchUsage = (passParameters: CellParameters): Promise<UsageResponse[]> =>
+      fanOut.fetchJson('/api/v1/usage', { ...parameters, ...passParameters, ...closedRangeParameter });
     const hasSeveralCells = fanOut.cellNames.length > 1;
     const visitedRecords = (calls.traces && toRecordCondition(calls.traces, { includesNegated: true })) ?? undefined;
     const [firstResponses, unjoinedIds] = await Promise.all([
@@ -96,8 +95,7 @@ export async function computeFederatedUsage(
         ),
       );
       accumulator.merge(joinedUsage);
-      // During a rolling upgrade, the second request can reach a node that ignores both parameters.
-      isApproximate = joinedUsage.searchedToNs !== null || responses.some(({ sources }) => sources === undefined);
+      isApproximate = joinedUsage.searchedToNs !== null;
     }
     for (const { usage, overTime, more: hasMore = false } of responses) accumulator.merge({ usage, overTime, hasMore });
     if (isApproximate) accumulator.markIncomplete();

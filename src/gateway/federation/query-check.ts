@@ -10,7 +10,7 @@ import type { ClientOptionsProvider } from './federated-reads.ts';
 /** The query itself reports a cell that does not respond, and must not wait for it twice. */
 const timeoutMs = 1_000;
 
-/** Ignores the cells that fail, such as those up to release 1.1.0. */
+/** Ignores the cells that fail. */
 export const createFederatedQueryChecker =
   ({ getClientOptions }: ClientOptionsProvider): QueryChecker =>
   async ({ traces, measures = [], keys = [] }, principal) => {

@@ -1,6 +1,6 @@
 /**
  * Handles log records that are stored in a different cell than their span. The cell that has such a record attaches it
- * to a placeholder span, so an ordinary query finds its trace. Cells on earlier releases return no placeholders.
+ * to a placeholder span, so an ordinary query finds its trace.
  */
 import type { FileFault } from '../../common/archive-faults.ts';
 import { listFaults } from '../../common/gaps.ts';

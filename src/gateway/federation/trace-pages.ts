@@ -28,9 +28,9 @@ interface PageOptions {
   readonly snapshotIndexes?: ReadonlyMap<string, LogIndex>;
   /** Whether the slices also contain stored log records. */
   readonly includesRecords: boolean;
-  /** Defaults to `optional`. If `skipped`, the cells read only their logs, except in versions before 1.0. */
+  /** Defaults to `optional`. If `skipped`, the cells read only their logs. */
   readonly archives?: 'required' | 'optional' | 'skipped';
-  /** Whether to report unreadable files that predate the trace's root span too. Versions before 1.0 ignore it. */
+  /** Whether to report unreadable files that predate the trace's root span too. */
   readonly requiresAllFiles?: boolean;
 }
 
@@ -118,7 +118,7 @@ export async function readAllPages(
     for await (const page of paginate((cursors: PageCursors | null) =>
       readTracePage(fanOut, traceId, cursors, options),
     )) {
-      // Nodes before 1.0 read the archive even if it is not required.
+      // A read that does not require the archive is complete without it.
       gaps = page.gaps.filter((gap) => isArchiveRequired || !hasGap([gap], 'archive-unreachable', 'faulty-file'));
       requireReachableArchive(gaps);
       slices.push(...page.slices);

@@ -19,8 +19,8 @@ export type ExactNumber = number | bigint;
 export type Amount = ExactNumber | Decimal | { readonly rounded: number };
 
 /**
- * A string is the decimal form of a bigint. `floatSum` is the sum of all values that are not integers. Release 1.0.0
- * neither sends nor reads the optional fields: the same sum if it is exact, and whether an extreme may be rounded.
+ * A string is the decimal form of a bigint. `floatSum` is the sum of all values that are not integers. If there
+ * are any, the optional fields follow: the same sum if it is exact, and whether an extreme may be rounded.
  */
 export type NumberState = readonly [
   spanCount: number,

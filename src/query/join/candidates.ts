@@ -145,7 +145,7 @@ export class CandidateCollector {
     if (this.#view.remote === undefined)
       return { table, ...(await this.#source.find({ ...request, contents: 'joined' }, table)) };
     const end = await this.#collectInCells({ ...request, contents: 'spans' }, table);
-    return { table, ...end, ...(end.state === 'unsupported' && (await this.#searchOlderCells(request, table))) };
+    return { table, ...end, ...(end.state === 'unsupported' && (await this.#searchCells(request, table))) };
   }
 
   /** A span can meet the condition through a log record in another cell. */
@@ -163,8 +163,8 @@ export class CandidateCollector {
     return { ...last, searchedToNs: request.time.toNs };
   }
 
-  /** Uses the paged search, which all versions have. */
-  async #searchOlderCells(
+  /** Falls back to the paged search, which weakens a condition that the cells cannot evaluate. */
+  async #searchCells(
     { condition, time, deadlineMs, partition }: Omit<FindRequest, 'contents'>,
     table: TraceTable,
   ): Promise<Partial<FindEnd>> {

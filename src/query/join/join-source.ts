@@ -49,7 +49,7 @@ export interface FindRequest {
 }
 
 export interface FindEnd {
-  /** `unsupported` means that a cell runs an older version, or cannot evaluate the condition. */
+  /** `unsupported` means that a cell cannot evaluate the condition. */
   readonly state: 'complete' | 'timeout' | 'full' | 'unsupported';
   /** Unless the search is complete, spans that start at or before this time may be missing. */
   readonly searchedToNs: bigint;

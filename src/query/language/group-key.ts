@@ -75,10 +75,10 @@ function parseColumnKey(text: string): GroupKey | null {
   return { attribute: text, fallback: { property: column === 'failed' ? 'error' : column } };
 }
 
-/** Whether release 1.1.0 reads the key only as an attribute, whereas it now falls back to a column of exports. */
-export const isColumnKey = (text: string): boolean => parseColumnKey(text.replace(/^root\./, '')) !== null;
+/** Whether the key falls back to a column of exports. */
+const isColumnKey = (text: string): boolean => parseColumnKey(text.replace(/^root\./, '')) !== null;
 
-/** Returns the key that reads what `text` did in release 1.1.0, as the `strict` dialect does for conditions. */
+/** Returns the key that reads `text` without fallbacks, as the `strict` dialect does for conditions. */
 export function toStrictKey(text: string): string {
   if (isColumnKey(text)) return `"${text}"`;
   return text.replace(/(?<=^(?:root\.)?)to$/, primaryAddressKeyword);

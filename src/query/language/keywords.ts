@@ -48,7 +48,7 @@ export function resolveKeyAlias(key: string): string | null {
   return key === 'service.name' ? null : (field ?? unprefixed ?? null);
 }
 
-/** The columns of exports that a search can test. Up to release 1.1.0, these names were only attributes. */
+/** The columns of exports that a search can test. */
 export type ColumnName = 'span_id' | 'parent_span_id' | 'status_message' | 'failed' | 'duration_ms';
 
 const columnAliases: ReadonlyMap<string, ColumnName> = new Map([
@@ -74,10 +74,7 @@ export type QueryDialect = 'search' | 'strict';
 /** The condition and key that mean in any dialect what `to` means in the `strict` one. */
 export const primaryAddressKeyword = 'quorate.primary_to';
 
-/**
- * A gateway starts a query with this if the request has a key that release 1.1.0 would silently read as an attribute.
- * That release rejects the query, and later ones skip the marker.
- */
+/** A gateway of release 1.2.0 starts a query with this if the request has a key such as `span_id`. Nodes skip it. */
 export const columnKeysMarker = 'fields:2 ';
 
 /** Whether a key such as `event.name` describes something other than the span, and so is no alias of its fields. */

@@ -235,7 +235,7 @@ export class TermParser {
     if (text === null) return null;
     if (fieldKeywords.some((field) => field === text) && !canReferToField(rawTerm)) return null;
     if (text === 'error') return parseErrorFlag(rawTerm);
-    // Release 1.1.0 did not recognize X-Ray IDs.
+    // In a rule or deletion, an alias with an X-Ray ID is an attribute.
     if (text === 'trace' && this.#dialect === 'strict' && isXrayTraceId(rawTerm.value.text)) return null;
     try {
       const term = this.#parseTerm({ ...rawTerm, key: { ...rawTerm.key, text } }, { isAlias: true });

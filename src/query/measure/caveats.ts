@@ -26,8 +26,6 @@ export const caveats = {
   overlappingGroups: 'overlapping-groups',
   /** A key was read from a root span in another tenant than that of the measured span. */
   foreignRoots: 'foreign-roots',
-  /** A part of the table comes from release 1.0.0. */
-  oldCell: 'old-cell',
 } as const;
 
 /** The amounts of the operand are in an array of maps, which a key or the condition also reads. */
@@ -134,11 +132,6 @@ export function explainCaveats(
       warnings.push({
         message: `Some values of ${name} are in an array of maps, so each counts under the keys and conditions of all its elements: send the elements as events or log records.`,
         affects: readsNumbers,
-      });
-    if (found.has(caveats.oldCell) && ('provenance' in key || 'fallback' in key))
-      warnings.push({
-        message: `A cell runs an older version, which reads ${name} only as the name of an attribute: upgrade it.`,
-        affects: (measure) => uses(measure),
       });
   }
   return warnings;

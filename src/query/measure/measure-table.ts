@@ -28,8 +28,8 @@ import type { Amount } from '../accumulators/number-summary.ts';
 import { objectBytes } from '../accumulators/tally.ts';
 
 export interface TableOverflow {
-  /** `tallies` or `values` took most of the memory. `old-cell`: a cell ignored the request for distinct values or for a ranking. */
-  readonly cause: 'tallies' | 'values' | 'old-cell';
+  /** `tallies` or `values` took most of the memory. */
+  readonly cause: 'tallies' | 'values';
   /** Whether the table was within its own limit, but other queries held the memory. */
   readonly isBusy?: boolean;
 }

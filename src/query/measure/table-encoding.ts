@@ -1,4 +1,4 @@
-/** The form in which a cell sends its `MeasureTable` to a gateway. It is a wire format, which release 1.0.0 also reads. */
+/** The form in which a cell sends its `MeasureTable` to a gateway. It is a wire format. */
 import { Packr } from 'msgpackr';
 import { createBugError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
@@ -6,19 +6,18 @@ import type { SpanGroupValues } from '../values/group-values.ts';
 import { sumCounts } from '../counts.ts';
 import { toSingleStepGrid } from '../time/step-grid.ts';
 import type { GroupTable } from '../vector/group-table.ts';
-import { caveats } from './caveats.ts';
 import { MeasureTable, type TableOverflow } from './measure-table.ts';
 import { objectBytes, tallyBytesPerYield, type TallyState } from '../accumulators/tally.ts';
 
-/** Release 1.0.0 neither sends nor reads the optional fields. */
 export interface EncodedMeasureTable {
   /** Each is a MessagePack list of `EncodedTally`, and small enough to decode and merge without yielding. */
   readonly chunks: readonly Uint8Array[];
-  /** Like `chunks`, with `EncodedValues`. Null if the table has only sketches. */
+  /** Like `chunks`, with `EncodedValues`. Null if the table has only sketches, and absent after an overflow. */
   readonly valueChunks?: readonly Uint8Array[] | null;
   readonly hasSteps: boolean;
   readonly hasOverflowed: boolean;
-  readonly overflow?: TableOverflow | null;
+  readonly overflow: TableOverflow | null;
+  /** Absent after an overflow. */
   readonly caveats?: readonly string[];
 }
 
@@ -137,13 +136,12 @@ function groupValuesByRow(stream: Buffer): Map<number, Buffer[]> {
 
 /** The cell's table must have the same plan, apart from its grid, whose first step is `firstStep` of this one. */
 export function* mergeEncodedTable(table: MeasureTable, encoded: EncodedMeasureTable, firstStep = 0): Job<void> {
-  const { chunks, valueChunks = null, hasSteps, hasOverflowed, overflow } = encoded;
+  const { chunks, valueChunks = null, hasSteps, overflow, caveats = [] } = encoded;
   const openRows = (rowId: string, step: number): readonly number[] =>
     table.openRows(JSON.parse(rowId) as SpanGroupValues[], firstStep + step);
   table.hasSteps &&= hasSteps;
-  for (const caveat of encoded.caveats ?? [caveats.oldCell]) table.caveats.add(caveat);
-  if (hasOverflowed) table.overflow ??= overflow ?? { cause: table.isRanking ? 'old-cell' : 'tallies' };
-  if (valueChunks === null && table.plan.distinctState === 'values') table.overflow ??= { cause: 'old-cell' };
+  for (const caveat of caveats) table.caveats.add(caveat);
+  table.overflow ??= overflow;
   if (valueChunks === null) table.discardValues();
   for (const chunk of chunks) {
     if (table.hasOverflowed) return;

@@ -1,12 +1,7 @@
 /** Adds up calls: those of the joins within one node, and the call graphs of a gateway's cells. */
 import type { MapEdge, MapNode } from '../../common/api-types.ts';
 import { toCoarseBucket } from '../../common/duration-buckets.ts';
-import {
-  type DurationHistogram,
-  fromPowerOfTwoBuckets,
-  HistogramAccumulator,
-  mergeDurations,
-} from '../../common/duration-histogram.ts';
+import { type DurationHistogram, HistogramAccumulator } from '../../common/duration-histogram.ts';
 import { mergeByKey } from '../merge.ts';
 import { addToBucket, addToCount, sumCounts } from '../counts.ts';
 import {
@@ -120,7 +115,7 @@ export function mergeCallGraphs(
   );
   const services = new Set(nodes.filter(({ kind }) => kind === 'service').map(({ name }) => name));
   const foundEdges = mergeByKey(
-    results.flatMap((result) => result.edges.map(withFineDurations)),
+    results.flatMap((result) => result.edges),
     ({ from, to }) => `${from}\0${to}`,
     (a, b) => ({ ...a, ...b, ...addCallMetrics(a, b) }),
   );
@@ -135,12 +130,10 @@ export function mergeCallGraphs(
     return markEstimate({ ...edge, ...scaleCallMetrics(edge, scale) });
   });
   const firstTimesMs = results.flatMap(({ firstMs }) => firstMs ?? []);
-  // Cells before version 0.9.0 report no backends.
-  const hasAllBackends = colocationProbability === 1 && results.every(({ backends }) => backends !== undefined);
   return {
     nodes,
     edges: edges.toSorted((a, b) => b.calls - a.calls),
-    backends: foundBackends.map((backend) => (hasAllBackends ? backend : markEstimate(backend))),
+    backends: foundBackends.map((backend) => (colocationProbability === 1 ? backend : markEstimate(backend))),
     sample: {
       spans: sumCounts(results.map(({ sample }) => sample.spans)),
       of: sumCounts(results.map(({ sample }) => sample.of)),
@@ -148,9 +141,3 @@ export function mergeCallGraphs(
     firstMs: firstTimesMs.length === 0 ? null : Math.min(...firstTimesMs),
   };
 }
-
-/** Nodes before version 0.4.0 report only power-of-two buckets. */
-const withFineDurations = (edge: Omit<MapEdge, 'fineDurations'> & Partial<MapEdge>): MapEdge => ({
-  ...edge,
-  fineDurations: edge.fineDurations ?? mergeDurations([fromPowerOfTwoBuckets(edge.durations)]),
-});

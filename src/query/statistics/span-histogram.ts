@@ -7,7 +7,6 @@ import { addToBucket, sumCounts } from '../counts.ts';
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import type { TraceCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
-import type { Sample } from '../scan/sample.ts';
 import { toStepGrid } from '../time/step-grid.ts';
 import type { TimeSteps } from '../time/time-steps.ts';
 import { aggregate, type Aggregated } from '../aggregators/aggregate.ts';
@@ -19,7 +18,7 @@ import {
   type SpanClass,
   type SpanSummary,
 } from '../aggregators/aggregator.ts';
-import { addHistogramsByStep, addCounts, mergeCountAccuracy, mergeOptionalSamples, mergeProgress } from '../merge.ts';
+import { addHistogramsByStep, addCounts, mergeCountAccuracy, mergeProgress } from '../merge.ts';
 
 export interface HistogramCounts {
   /** The number of matching spans in each step. */
@@ -76,8 +75,6 @@ export interface HistogramResult extends HistogramCounts {
   readonly counted: CountAccuracy;
   /** The time in ns from which the counts are complete, or null if they are complete for the whole range. */
   readonly searchedTo: string | null;
-  /** Only a cell of version 1.0.0 or older samples. */
-  readonly sample?: Sample;
 }
 
 export const histogramAggregation: Aggregation<TimeSteps, HistogramCounts, HistogramResult> = {
@@ -106,6 +103,5 @@ function mergeSpanHistograms(results: readonly HistogramResult[]): Omit<Histogra
     errorDurations: results.map(({ errorDurations }) => errorDurations).reduce((a, b) => addHistogramsByStep(a, b)),
     counted: mergeCountAccuracy(results),
     searchedTo: searchedToNs === null ? null : String(searchedToNs),
-    ...mergeOptionalSamples(results),
   };
 }

@@ -24,9 +24,7 @@ import { toCandidateCondition, toExactCondition } from './translate.ts';
 
 export interface MetricResult extends SearchProgress {
   readonly series: MetricSeries;
-  /** True if a cell of version 1.0.0 or older has estimated the counts from a sample. */
-  readonly isSample?: boolean;
-  /** Number of spans that may have been counted twice because they were resent. Nodes before 0.4.0 omit it. */
+  /** Number of spans that may have been counted twice because they were resent. */
   readonly repeated?: number;
 }
 

@@ -27,7 +27,6 @@ import {
   type DurationStats,
   type EncodedStep,
   type ExtremesAccumulator,
-  hasUnbucketedValues,
   type HistogramAccumulator,
   measuresDuration,
   type StepAccumulator,
@@ -76,14 +75,14 @@ export interface SeriesCounts {
     readonly labels: Labels;
     /** One element per non-empty step. */
     readonly cells: readonly EncodedStep[];
-    /** The result of `encodeDetails` for each element of `cells`. Nodes up to 1.0.0-rc.2 omit it. */
+    /** The result of `encodeDetails` for each element of `cells`. Absent if all are empty. */
     readonly details?: readonly (readonly number[])[];
   }[];
   readonly hasMore: boolean;
 }
 
 /** A reason why the accumulated series are incomplete or imprecise. */
-export type SeriesWarning = 'dropped-spans' | 'unbucketed-values' | 'missing-cell';
+export type SeriesWarning = 'dropped-spans' | 'missing-cell';
 
 interface Series extends SeriesKey {
   readonly steps: Map<number, StepAccumulator>;
@@ -157,9 +156,8 @@ export class MetricSeries {
       for (const [position, encoded] of cells.entries()) {
         const step = this.#getStep(key, encoded[0] as number);
         if (step === undefined) continue;
-        if (hasUnbucketedValues(encoded) && !measuresDuration(this.#metric)) this.warnings.add('unbucketed-values');
         const { bucketCount } = step;
-        step.merge(encoded, details?.[position]);
+        step.merge(encoded, details?.[position] ?? []);
         this.#cost += (step.bucketCount - bucketCount) * costs.bucket;
       }
     }

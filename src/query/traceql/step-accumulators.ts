@@ -24,8 +24,8 @@ export interface DurationStats {
 }
 
 /**
- * The serialized form that all versions read: [step index, count, sum, min, max], followed by pairs of an exponent k
- * and the number of values in (2^(k-1), 2^k]. Nodes up to 1.0.0-rc.2 count all values up to 1 under the exponent 0.
+ * The serialized form: [step index, count, sum, min, max], followed by pairs of an exponent k
+ * and the number of values in (2^(k-1), 2^k].
  */
 export type EncodedStep = readonly number[];
 const encodedHeaderLength = 5;
@@ -58,7 +58,7 @@ export class StepAccumulator {
   }
 
   /** `details` is undefined if the sender is too old to provide them. */
-  merge([, count = 0]: EncodedStep, _details: readonly number[] | undefined): void {
+  merge([, count = 0]: EncodedStep, _details: readonly number[]): void {
     this.count += count;
   }
 }
@@ -146,16 +146,14 @@ export class SumAccumulator extends StepAccumulator {
     return [stepIndex, this.count, this.total, 0, 0];
   }
 
-  /** Release 1.0.0 neither sends nor reads the decimal sum. */
   override encodeDetails(): number[] {
     return Number.isNaN(this.#units) ? this.#sum.parts : [...this.#sum.parts, this.#units, this.#scale];
   }
 
-  override merge([, count = 0, total = 0]: EncodedStep, details: readonly number[] | undefined): void {
+  override merge([, count = 0]: EncodedStep, details: readonly number[]): void {
     this.count += count;
-    if (details === undefined) this.#sum.add(total);
-    else this.#sum.merge(details);
-    const [units = Number.NaN, scale = 0] = details?.slice(floatSumPartCount) ?? [];
+    this.#sum.merge(details);
+    const [units = Number.NaN, scale = 0] = details.slice(floatSumPartCount);
     this.#addUnits(units, scale);
   }
 }
@@ -224,7 +222,7 @@ export class HistogramAccumulator extends StepAccumulator {
     );
   }
 
-  override merge(step: EncodedStep, details: readonly number[] = []): void {
+  override merge(step: EncodedStep, details: readonly number[]): void {
     super.merge(step, details);
     for (let i = encodedHeaderLength; i < step.length; i += 2)
       this.#addToBucket(unitBucket + (step[i] as number), step[i + 1] as number);
@@ -248,9 +246,6 @@ export class HistogramAccumulator extends StepAccumulator {
 }
 
 const hasExponent = (bucket: number): boolean => bucket > unitBucket && bucket < infiniteBucket;
-
-/** Whether an older node has counted values up to 1 without their buckets. Its lowest exponent comes first. */
-export const hasUnbucketedValues = (step: EncodedStep): boolean => step[encodedHeaderLength] === 0;
 
 export const measuresDuration = ({ measuredField }: Metric): boolean => measuredField?.type === 'duration';
 

@@ -55,7 +55,7 @@ export const skipArchiveHeader = 'quorate-skip-archive';
 
 /**
  * With this header, a lookup, search or estimate fails with 503 if the cluster is archiving but the node runs without
- * `--archive`. The gateway can then try another member. Versions before 1.0 ignore it.
+ * `--archive`. The gateway can then try another member.
  */
 export const requireArchiveHeader = 'quorate-require-archive';
 

@@ -1,9 +1,8 @@
 /**
  * Counts the calls that match a query, minute by minute, through the ordinary read operations of a node or a gateway.
- * A count is never sampled or partial: a range that is too large for one read is split, and if the deadline passes
+ * A count is never partial: a range that is too large for one read is split, and if the deadline passes
  * first, the count rejects with `unavailable`.
  */
-import type { CountAccuracy } from '../../common/api-types.ts';
 import {
   type DurationHistogram,
   HistogramAccumulator,
@@ -83,10 +82,10 @@ export async function countSpans(
   requireTimeLeft(context);
   const steps = createStepsWithin(toTimeRange(range), minuteMs);
   const { result } = await context.reads.statistics.computeHistogram(null, steps, query);
-  const { counts, errors, counted, searchedTo } = result;
+  const { counts, errors, searchedTo } = result;
   // A scan that times out has counted the newest minutes.
   const firstCountedMinute = searchedTo === null ? range.start : Number(BigInt(searchedTo) / nsPerMinute) + 1;
-  if (isSampled(counted) || firstCountedMinute >= range.end) {
+  if (firstCountedMinute >= range.end) {
     const [older, newer] = splitRange(range);
     return concatCounts(await countSpans(query, older, context), await countSpans(query, newer, context));
   }
@@ -115,8 +114,8 @@ async function readDurations(
   const steps = createStepsWithin(toTimeRange(range), minuteMs);
   const request = { key: { field: 'service' }, steps, limit: 1 } as const;
   const { result } = await context.reads.statistics.groupSpans(null, request, query);
-  const { groups, others, without, counted, summarisedFrom } = result;
-  if (!isSampled(counted) && (summarisedFrom === null || summarisedFrom <= steps.fromMs))
+  const { groups, others, without, summarisedFrom } = result;
+  if (summarisedFrom === null || summarisedFrom <= steps.fromMs)
     return mergeDurations([...groups, others, without].map((group) => group?.fineDurations ?? null));
   const [older, newer] = splitRange(range);
   return mergeDurations([await readDurations(query, older, context), await readDurations(query, newer, context)]);
@@ -168,9 +167,6 @@ function countLongerThan({ buckets, counts }: HistogramAccumulator, thresholdNs:
   const thresholdBucket = toFineBucket(thresholdNs);
   return counts.reduce((sum, count, index) => sum + ((buckets[index] as number) > thresholdBucket ? count : 0), 0);
 }
-
-const isSampled = (counted: CountAccuracy): boolean =>
-  typeof counted === 'object' && 'share' in counted && counted.share < 1;
 
 function splitRange({ start, end }: MinuteRange): readonly [MinuteRange, MinuteRange] {
   if (end - start < 2)

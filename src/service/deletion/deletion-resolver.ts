@@ -109,7 +109,7 @@ export async function* accumulateMatches(
 export async function collectTotals(
   batches: AsyncGenerator<DeletionPreviewChunk, void, void>,
 ): Promise<DeletionPreview> {
-  let totals: DeletionPreview = { traces: 0, spans: 0, matching: 0, uncopied: [] };
+  let totals: DeletionPreview = { traces: 0, spans: 0, matching: 0, uncopied: [], gaps: [] };
   for await (const batch of batches) totals = pickTotals(batch);
   return totals;
 }

@@ -57,7 +57,7 @@ beforeEach(async () => {
       async *find({ query }: DeletionCriteria, _client, signal) {
         queries.push(formatQuery(query));
         if (queries.at(-1) === 'user.id=slow') {
-          yield { traceIds: ids, spans: 2, matching: 2, searchedToNs: 1n, uncopied: [] };
+          yield { traceIds: ids, spans: 2, matching: 2, searchedToNs: 1n, uncopied: [], gaps: [] };
           await once(signal, 'abort');
           abortReasons.push(signal.reason);
           throw signal.reason;
@@ -80,6 +80,8 @@ beforeEach(async () => {
           atMs: 1,
           nodes: [],
           archive: null,
+          backups: [],
+          gaps: [],
         };
       },
       list: async () => [],

@@ -1,4 +1,4 @@
-/** In rules and deletions, `to` ignores the destinations that release 1.1.0 did not have. */
+/** In rules and deletions, `to` ignores the fallback destinations. */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { AlertBacktest, AlertTestResponse } from '../../../src/common/alert-types.ts';
 import { hourMs, minuteMs } from '../../../src/common/units.ts';

@@ -213,23 +213,7 @@ describe.each(['node', 'gateway'])('on a %s', (target) => {
   });
 });
 
-test('a cell that ignores the new parameters, like 1.0.0, gives marked estimates and exact rankings', async () => {
-  const parameters = { ...long, q: 'n<100', by: 'customer', measure: 'sum(price)' };
-  const expected = await fetchAggregate(node.url, parameters);
-  const realFetch = fetch;
-  vi.spyOn(globalThis, 'fetch').mockImplementation((input, options) => {
-    const url = new URL(input instanceof Request ? input.url : input);
-    if (url.origin === cells.nodes[0]?.url)
-      for (const name of ['distinctState', 'groupPartition', 'valuePartition', 'maxStateBytes'])
-        url.searchParams.delete(name);
-    return realFetch(url, options);
-  });
-  for (const time of [range, long])
-    expectEstimate(await fetchAggregate(cells.url, { ...time, measure: 'distinct(customer)' }));
-  expect(await fetchAggregate(cells.url, parameters)).toEqual(expected);
-});
-
-test('a gateway that sends no new parameters, like 1.0.0, receives only sketches', async () => {
+test('a mergeable request without distinctState receives only sketches', async () => {
   const response = await requestAggregate(node.url, { ...range, measure: 'traces', mergeable: 'true' });
   const { table } = decodeCellTabulation(Buffer.from(await response.arrayBuffer()));
   expect(table).toMatchObject({ hasOverflowed: false, valueChunks: null });

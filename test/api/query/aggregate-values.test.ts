@@ -1,11 +1,8 @@
 /** Exact values, model costs and keys of the root span, through the routes of nodes and gateways. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Packr } from 'msgpackr';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { decodeCellTabulation, encodeCellTabulation } from '../../../src/api/query/cell-tabulation.ts';
 import { formatAggregateRows } from '../../../src/common/aggregate-table.ts';
-import type { TallyState } from '../../../src/query/accumulators/tally.ts';
 import { agentPrices, createAgentRun, fetchUsage } from '../../gateway/agent-runs.ts';
 import { FederatedCells } from '../../gateway/federation/federated-cells.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
@@ -63,38 +60,6 @@ test('a gateway adds the decimals of its cells exactly, and the table shows all 
   const response = await aggregate(cells.url, { q: 'service:ledger', measure: 'sum(amount)' });
   expect(response).toMatchObject({ total: { values: [0.12345678] }, measures: [{ isApproximate: false }] });
   expect(formatAggregateRows(response, String)[1]).toEqual(['0.12345678']);
-});
-
-test('a cell of release 1.0.0 makes decimal sums and new names approximate, but not counts by attribute', async () => {
-  // A short query receives the plain responses of the cells.
-  overrideLimit('searchStreamMs', 60_000);
-  const packr = new Packr({ useRecords: false });
-  cells.responseTransforms.set(0, (body) => {
-    // The gateway also asks for split log records, in JSON.
-    if (body.toString('latin1', 0, 1) === '{') return body;
-    const { table, ...rest } = decodeCellTabulation(body);
-    const chunks = table.chunks.map((chunk) =>
-      packr.pack(
-        (packr.unpack(chunk) as [string, number, TallyState][]).map(
-          ([row, step, [spans, errors, numbers, distincts]]) => [
-            ...[row, step],
-            [spans, errors, numbers.map((state) => state.slice(0, 7)), distincts],
-          ],
-        ),
-      ),
-    );
-    return encodeCellTabulation({ ...rest, table: { chunks, hasSteps: true, hasOverflowed: false } });
-  });
-  const parameters = { q: 'service:ledger', measure: ['sum(amount)', 'count'] };
-  expect(await fetchAggregate(cells.url, { ...parameters, by: 'amount' })).toMatchObject({
-    total: { values: [expect.closeTo(0.12345678, 10), 5] },
-    measures: [{ isApproximate: true }, { isApproximate: false }],
-    warnings: [],
-  });
-  expect((await fetchAggregate(cells.url, { ...parameters, by: 'model' })).warnings).toEqual([
-    expect.stringContaining('upgrade'),
-    expect.stringContaining('No span'),
-  ]);
 });
 
 test('a gateway groups by a root span that is in another cell, and finds differing copies', async () => {

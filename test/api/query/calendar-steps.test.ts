@@ -76,18 +76,16 @@ beforeAll(async () => {
 afterEach(() => client.cells.pathTransforms.clear());
 afterAll(() => client.stop());
 
-/** Release 1.0.0 ignores `timeZone`, rejects steps of months, and always includes the end of a range. */
-function useOldCell(): void {
-  client.cells.pathTransforms.set(
-    0,
-    (path) =>
-      `${path.replaceAll(/&(?:timeZone|toInclusive)=[^&]*/g, '').replace('step=1mo', 'step=invalid')}&toInclusive=true`,
+/** A cell with another time zone database can reject a zone, or derive other steps. */
+function useOtherZones(): void {
+  client.cells.pathTransforms.set(0, (path) =>
+    path.replaceAll(/&timeZone=[^&]*/g, '').replace('step=1mo', 'step=invalid'),
   );
 }
 
-const targets = ['node', 'gateway', 'gateway with an old cell'] as const;
+const targets = ['node', 'gateway', 'gateway whose cell has other time zones'] as const;
 function getUrl(target: (typeof targets)[number]): string {
-  if (target === 'gateway with an old cell') useOldCell();
+  if (target === 'gateway whose cell has other time zones') useOtherZones();
   return target === 'node' ? client.node.url : client.cells.url;
 }
 

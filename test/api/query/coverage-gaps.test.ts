@@ -40,7 +40,6 @@ test.each([
   ['map', 'readServiceMap', { sample: { spans: 1, of: 2 } }, 'sample'],
   ['usual', 'computeBaselines', { summarisedFrom: 1 }, 'time'],
   ['groups?by=service', 'groupSpans', { summarisedFrom: 1 }, 'time'],
-  ['groups?by=service', 'groupSpans', { counted: { share: 0.5 } }, 'sample'],
   ['traces/histogram', 'computeHistogram', { searchedTo: '1' }, 'time'],
 ])('/%s has a gap, and fails a command, if %s returns %j', async (path, method, fields, reason) => {
   inject(StatisticsService.prototype, method, 'result', fields);

@@ -227,14 +227,6 @@ describe.each(['node', 'gateway'] as const)(`on a %s (SEED=${testSeed})`, (targe
   });
 });
 
-test('a gateway exports the spans of a cell that cannot join, as in release 1.0.0', async () => {
-  client.cells.pathTransforms.set(0, (path) => path.replace('/traces/join', '/unknown'));
-  const request = { q: 'service:pay cents<-15000', ...day };
-  const expected = await fetchFile(client.node.url, 'spans', request);
-  expect(listRows(expected).length).toBeGreaterThan(0);
-  expect(await fetchFile(client.cells.url, 'spans', request)).toBe(expected);
-});
-
 test('a gateway exports a span once although two cells have it', async () => {
   for (const { url } of client.cells.nodes)
     await sendSpans(url, [createSpan('twice', 'failover')], { [gatewayHeader]: '1', [failoverHeader]: '1' });

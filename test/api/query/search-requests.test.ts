@@ -99,7 +99,6 @@ describe.each([
     const body = await fetchJson(`${path}?${String(new URLSearchParams(parameters))}`);
     expect(body).not.toHaveProperty('error');
     expect(JSON.stringify(body).includes(expected)).toBe(isMatch);
-    expect(body).not.toHaveProperty('patternBytes');
   });
 });
 

@@ -55,7 +55,7 @@ describe.each(targets)('on a %s', (target) => {
   });
 });
 
-test('if a cell rejects the search for split log records, as 1.0.0 does, the result is incomplete', async () => {
+test('if a cell rejects the search for split log records, the result is incomplete', async () => {
   client.cells.pathTransforms.set(0, (path) => (path.startsWith('/api/v1/traces?') ? '/api/v1/traces?q=note=*' : path));
   onTestFinished(() => client.cells.pathTransforms.clear());
   const response = await fetchAggregate(client.cells.url, { q: 'service:pay', measure: 'sum(cents)', timeout: '5m' });

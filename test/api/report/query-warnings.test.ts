@@ -77,7 +77,7 @@ describe('with redaction', () => {
     expect(await readWarnings(cells.url, path, parameters)).toEqual([expect.stringContaining('card')]);
   });
 
-  test('a query succeeds if a cell cannot check it, as in release 1.1.0', async () => {
+  test('a query succeeds if a cell cannot check it', async () => {
     cells.pathTransforms.set(0, (path) => path.replace('query-warnings', 'unknown'));
     onTestFinished(() => cells.pathTransforms.clear());
     expect(await readWarnings(cells.url, 'aggregate', { q: 'card=*' })).toEqual([]);

@@ -2,7 +2,6 @@
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { text as readText } from 'node:stream/consumers';
-import { Packr } from 'msgpackr';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { dayMs, hourMs } from '../../../src/common/units.ts';
 import { runCli } from '../../cli/run-quorate.ts';
@@ -117,19 +116,6 @@ test("Grafana's metric fails if a cell is missing", async () => {
   cells.downCells.add(1);
   const url = `${cells.url}/tempo/api/metrics/query?q={} | rate()&consistency=stale`;
   expect([(await fetch(url)).status, (await fetch(url, { headers: grafana })).status]).toEqual([200, 503]);
-});
-
-test('a gateway finds the archived spans of a cell that does not report them, as in release 1.1.0', async () => {
-  const packr = new Packr({ useRecords: false });
-  cells.responseTransforms.set(0, (body) =>
-    body.includes('reportsArchivedGap') ? packr.pack({ ...packr.unpack(body), reportsArchivedGap: false }) : body,
-  );
-  const paths: string[] = [];
-  cells.pathTransforms.set(0, (path) => (paths.push(path) > 0 ? path : ''));
-  expect((await fetchAggregate(cells.url, { from: startMs - hourMs })).warnings).toEqual([
-    expect.stringContaining('--archive'),
-  ]);
-  expect(paths.some((path) => path.startsWith('/api/v1/traces/archived'))).toBe(true);
 });
 
 test('over HTTP/1.0, an incomplete export is an error', async () => {

@@ -122,17 +122,16 @@ describe.for(targets)('on a %s', (target) => {
   });
 });
 
-test.for([
-  ['{} | rate()', { repeated: 3 }, 'counted twice'],
-  ['{} | rate()', { isSample: true }, 'sample'],
-  ['{} | rate() > 100000', { isSample: true }, 'sample'],
-] as const)('%s is marked as partial if a cell reports %o', async ([q, report, reason]) => {
-  const packr = new Packr({ useRecords: false });
-  client.cells.responseTransforms.set(0, (body) => packr.pack({ ...decodeCellCounts(body), ...report }));
-  onTestFinished(() => client.cells.responseTransforms.clear());
-  const { status, message } = await client.query('gateway', q);
-  expect([status, message]).toEqual(['PARTIAL', expect.stringContaining(reason)]);
-});
+test.for([['{} | rate()', { repeated: 3 }, 'counted twice']] as const)(
+  '%s is marked as partial if a cell reports %o',
+  async ([q, report, reason]) => {
+    const packr = new Packr({ useRecords: false });
+    client.cells.responseTransforms.set(0, (body) => packr.pack({ ...decodeCellCounts(body), ...report }));
+    onTestFinished(() => client.cells.responseTransforms.clear());
+    const { status, message } = await client.query('gateway', q);
+    expect([status, message]).toEqual(['PARTIAL', expect.stringContaining(reason)]);
+  },
+);
 
 test('a metric fails if a cell has timed out, because Grafana would show it as complete', async () => {
   const packr = new Packr({ useRecords: false });

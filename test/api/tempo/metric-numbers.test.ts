@@ -1,5 +1,4 @@
 /** Every TraceQL metric function and aggregate, on every kind of number, on one node and through a gateway. */
-import { Packr } from 'msgpackr';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { decodeCellCounts } from '../../../src/api/tempo/cell-counts.ts';
 import { limits } from '../../../src/common/limits.ts';
@@ -152,24 +151,10 @@ describe('in a mixed-version deployment', () => {
     ['histogram_over_time(span.costs)', [0, 9, 0, 0, 0, 5, 1]],
     ['avg_over_time(span.costs)', [0, 9, 32.5, 0, 0]],
     ['min_over_time(span.costs)', [0, 9, 0, 0.2, 30]],
-  ] as const)('a node encodes %s in the form that an older gateway reads', async ([metric, step]) => {
+  ] as const)('a node encodes %s in the form that a gateway of 1.2.0 reads', async ([metric, step]) => {
     const search = new URLSearchParams({ q: `{} | ${metric}`, counts: '0', ...timeRange });
     const response = await fetch(`${client.getUrl('node')}/metrics/query?${search.toString()}`);
     const { counts } = decodeCellCounts(Buffer.from(await response.arrayBuffer()));
     expect(counts).toMatchObject({ series: [{ labels: [], cells: [step] }], hasMore: false });
-  });
-
-  test.for([
-    ['sum_over_time(span.old)', { sum_over_time: 6.5 }, undefined],
-    ['max_over_time(span.old)', { max_over_time: 3 }, undefined],
-    ['histogram_over_time(span.old)', { 1: 1, 4: 2 }, 'PARTIAL'],
-  ] as const)('a gateway reads %s from an older cell', async ([metric, values, status]) => {
-    const pairs = metric.startsWith('histogram') ? [0, 1, 2, 2] : [];
-    const counts = { series: [{ labels: [], cells: [[0, 3, 6.5, 0.5, 3, ...pairs]] }], hasMore: false };
-    const packr = new Packr({ useRecords: false });
-    client.cells.responseTransforms.set(0, (body) => packr.pack({ ...decodeCellCounts(body), counts }));
-    onTestFinished(() => client.cells.responseTransforms.clear());
-    const response = await client.query('gateway', `{} | ${metric}`);
-    expect([response.values, response.status]).toEqual([values, status]);
   });
 });

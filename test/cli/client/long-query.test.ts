@@ -38,8 +38,7 @@ async function runQuery(...responses: readonly (string | Error | Response)[]) {
 
 test.each([
   ['a stream', [`${progress}${progress}${result}\n`]],
-  ['the plain JSON of 1.0.0', [result]],
-  ['the histogram lines of 1.0.0', [`{"isPart":true}\n${result}\n`]],
+  ['plain JSON', [result]],
   ['a repetition after a reset before the headers', [createFailure('ECONNRESET'), result]],
   [
     'a node that restarts',
@@ -55,14 +54,7 @@ test.each([
 });
 
 test('never takes a cut stream for a result, and gives up after three repetitions', async () => {
-  for (const body of [
-    '',
-    progress.slice(0, 9),
-    progress.trim(),
-    progress,
-    progress + result.slice(0, -1),
-    '{"isPart":true}\n',
-  ])
+  for (const body of ['', progress.slice(0, 9), progress.trim(), progress, progress + result.slice(0, -1)])
     expect(await runQuery(body)).toEqual({ error: expect.stringContaining('incomplete response'), requestCount: 4 });
 });
 

@@ -13,7 +13,6 @@ import {
   matchCellFailure,
   type FaultInjector,
   type JsonResponse,
-  unknownRouteResponse,
   type ProxiedCell,
   ProxiedCells,
 } from '../proxied-cells.ts';
@@ -76,10 +75,7 @@ test('a hold in the last cell prevents the deletion in all cells, by condition a
   expect(await locate(traceIds)).toEqual(['', '']);
 });
 
-test.each([
-  ['only new tombstones', false, [true]],
-  ['all tombstones if another cell rejects the cursor', true, [true, false]],
-])('a gateway downloads %s', async (_, isOldCell, expected) => {
+test('a gateway downloads only new tombstones', async () => {
   const deleteOneTrace = async (): Promise<void> => {
     const { traceIds } = await storeTraces(a);
     expect((await requestJson(url, 'POST', deletionsPath, { traceId: traceIds[0] })).status).toBe(200);
@@ -91,10 +87,8 @@ test.each([
     if (target.includes('/tombstones')) hasCursor.add(target.includes('after='));
     return null;
   };
-  const rejection = { status: 400, body: { error: { code: 'bad-request', message: 'unknown parameter' } } };
-  if (isOldCell) b.fault = ({ url: target = '' }) => (/tombstones.*after=/.test(target) ? rejection : null);
   await deleteOneTrace();
-  expect([...hasCursor]).toEqual(expected);
+  expect([...hasCursor]).toEqual([true]);
 });
 
 test('a node returns the deletions after a known cursor, and all of them after any other', async () => {
@@ -113,7 +107,6 @@ test('a node returns the deletions after a known cursor, and all of them after a
 
 test.each<[string, FaultInjector, number]>([
   ['is down', () => 'drop', 503],
-  ['predates deletion', () => unknownRouteResponse, 409],
   ['cannot list its holds', ({ url: target }) => (target?.startsWith(holdsPath) === true ? internalError : null), 500],
   ['cannot search', ({ url: target }) => (target === `${deletionsPath}/found` ? internalError : null), 500],
 ])('nothing is deleted while a cell %s, and the cell is named', async (_, fault, status) => {

@@ -16,7 +16,7 @@ const startMs = endMs - trafficMinutes * minuteMs;
 const faultMs = startMs + faultMinute * minuteMs;
 
 /**
- * A rise in errors, as a cell of an older version reports it: without a baseline, and with only its own counts. The
+ * A rise in errors, as a cell reports it, with only its own counts. The
  * query `q` selects the affected spans (`spans`), and `qOf` selects the spans that they are compared with (`of`).
  */
 const failing: DetectedChange = {
@@ -103,8 +103,8 @@ test('drops a change that the counts of all cells refute', async () => {
   expect(await readChanges([[change], []])).toMatchObject({ changes: [], unconfirmed: 0 });
 });
 
-test('omits a change that the cells can only estimate, and counts it as unconfirmed', async () => {
-  expect(await readChanges([[failing], []], { counted: { share: 0.5 } })).toMatchObject({
+test('omits a change that the cells cannot count in time, and counts it as unconfirmed', async () => {
+  expect(await readChanges([[failing], []], { searchedTo: `${endMs}000000` })).toMatchObject({
     changes: [],
     unconfirmed: 1,
   });

@@ -7,7 +7,6 @@ import {
   createTraceId,
   matchCellFailure,
   type FaultInjector,
-  unknownRouteResponse,
   type ProxiedCell,
   ProxiedCells,
 } from '../proxied-cells.ts';
@@ -101,26 +100,26 @@ test('the cell parameter selects one cell, and a release needs a ticket if the c
   expect(await listTickets(traceId)).toEqual([['one'], []]);
 });
 
-test.each<[string, FaultInjector, number]>([
-  ['is down', () => 'drop', 503],
-  ['predates holds', () => unknownRouteResponse, 409],
-])('a cell that %s is named, and repeating the hold completes it', async (_, fault, status) => {
-  const traceId = await storeIn(a, b);
-  const hold = { traceId, ticket: 'x' };
-  b.fault = fault;
-  expect(await requestJson(url, 'POST', path, hold)).toMatchObject(
-    matchCellFailure(status, ['b'], { holds: [{ cells: ['a'] }] }),
-  );
-  expect(await requestJson(url, 'POST', path, { ...hold, traceId: createTraceId() })).toMatchObject(
-    matchCellFailure(status, ['b']),
-  );
-  expect(await requestJson(url, 'GET', path)).toMatchObject(matchCellFailure(status, ['b']));
-  expect(await requestJson(url, 'DELETE', `${path}/${traceId}`)).toMatchObject(matchCellFailure(status, ['b']));
-  expect(await listTickets(traceId)).toEqual([['x'], []]);
-  b.fault = null;
-  expect((await requestJson(url, 'POST', path, hold)).status).toBe(200);
-  expect(await listTickets(traceId)).toEqual([['x'], ['x']]);
-});
+test.each<[string, FaultInjector, number]>([['is down', () => 'drop', 503]])(
+  'a cell that %s is named, and repeating the hold completes it',
+  async (_, fault, status) => {
+    const traceId = await storeIn(a, b);
+    const hold = { traceId, ticket: 'x' };
+    b.fault = fault;
+    expect(await requestJson(url, 'POST', path, hold)).toMatchObject(
+      matchCellFailure(status, ['b'], { holds: [{ cells: ['a'] }] }),
+    );
+    expect(await requestJson(url, 'POST', path, { ...hold, traceId: createTraceId() })).toMatchObject(
+      matchCellFailure(status, ['b']),
+    );
+    expect(await requestJson(url, 'GET', path)).toMatchObject(matchCellFailure(status, ['b']));
+    expect(await requestJson(url, 'DELETE', `${path}/${traceId}`)).toMatchObject(matchCellFailure(status, ['b']));
+    expect(await listTickets(traceId)).toEqual([['x'], []]);
+    b.fault = null;
+    expect((await requestJson(url, 'POST', path, hold)).status).toBe(200);
+    expect(await listTickets(traceId)).toEqual([['x'], ['x']]);
+  },
+);
 
 test('a release that fails in one cell can be repeated', async () => {
   const traceId = await storeIn(a);

@@ -9,7 +9,7 @@ import type { HistogramResult } from '../../../src/query/statistics/span-histogr
 import { getFixtureStartMs } from '../../support/fixture-time.ts';
 import { sendLogs } from '../../support/json-logs.ts';
 import { deriveTraceId, getJson, type JsonSpan, sendSpans, toNs } from '../../support/json-spans.ts';
-import { ProxiedCells, unknownRouteResponse } from '../proxied-cells.ts';
+import { ProxiedCells } from '../proxied-cells.ts';
 
 const startMs = getFixtureStartMs(30);
 const payments = Array.from({ length: 300 }, (_, payment) => payment);
@@ -150,9 +150,10 @@ describe('with a cell that is too busy to look up a trace in time', () => {
   });
 });
 
-describe('with a cell that lacks the route', () => {
-  const removeRoute = (): void => {
-    setup.cells.b.fault = (request) => (request.url?.startsWith(routes.joinTraces.path) ? unknownRouteResponse : null);
+describe('with a cell that rejects the steps of a join', () => {
+  const rejection = { status: 400, body: { error: { code: 'bad-request', message: 'the query is too long' } } };
+  const rejectSteps = (): void => {
+    setup.cells.b.fault = (request) => (request.url?.startsWith(routes.joinTraces.path) ? rejection : null);
   };
 
   test.each([
@@ -160,12 +161,12 @@ describe('with a cell that lacks the route', () => {
     ['{payment<30} !{service:ledger}', 1],
     ['{service:billing fee=5} {service:ledger}', 1],
   ])('%s counts %i spans', async (q, count) => {
-    removeRoute();
+    rejectSteps();
     expect(await aggregate(q)).toMatchObject(matchExact(count));
   });
 
   test('a long search finds all matches', async () => {
-    removeRoute();
+    rejectSteps();
     expect(await listUnbooked('{payment>10 payment<70}')).toEqual([deriveTraceId('t20')]);
   });
 });

@@ -6,7 +6,7 @@ import { Readable } from 'node:stream';
 import { expect, test } from 'vitest';
 import { CellAdmin } from '../../../src/gateway/federation/cell-admin.ts';
 import { createCheckpoint, proveTrace } from '../../../src/gateway/federation/federated-proofs.ts';
-import { type JsonResponse, unknownRouteResponse } from '../proxied-cells.ts';
+import type { JsonResponse } from '../proxied-cells.ts';
 
 const ok = (body: JsonResponse['body']): JsonResponse => ({ status: 200, body });
 const notFound: JsonResponse = { status: 404, body: { error: { code: 'not-found', message: 'none' } } };
@@ -67,7 +67,6 @@ test('returns not-found only if every cell does', async () => {
 
 test.each([
   ['down', unavailable, 'unavailable'],
-  ['too old', unknownRouteResponse, 'conflict'],
   ['gone', 'gone', 'conflict'],
 ] as const)('a cell that is %s fails checkpoints and proofs, and is named', async (_, b, code) => {
   const cells = [{ cell: 'b' }];

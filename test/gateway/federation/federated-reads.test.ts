@@ -399,7 +399,9 @@ describe('while a cell is down', () => {
     const partial = await fetch(`${cells.url}${path}consistency=stale`);
     // The whole trace may be in the missing cell.
     expect([200, 404]).toContain(partial.status);
-    expect(partial.headers.get('quorate-gaps')).toBe('cell-unreachable; cell=c2');
+    expect(partial.headers.get('quorate-gaps')).toMatch(
+      /^(?:more-pages, )?cell-unreachable; cell=c2(?:, more-pages)?$/,
+    );
   });
 
   test('even a stale read fails if all cells are down', async () => {

@@ -95,7 +95,7 @@ test.each([
   expect(JSON.parse((await response.text()).trim().split('\n').at(-1) ?? '')).toMatchObject({ gaps: [item] });
 });
 
-test('half of a trace is marked for clients of 1.0.0 too, and so is a trace that is not found', async () => {
+test('half of a trace is marked, and so is a trace that is not found', async () => {
   for (const [id, status] of [
     [traceId, 200],
     [createTraceId(), 404],

@@ -1,13 +1,10 @@
-/**
- * A gateway does not silently skip the archive of a cell in which only some members run with `--archive`. The members
- * imitate versions before 1.0, which ignore `requireArchiveHeader`.
- */
+/** A gateway does not silently skip the archive of a cell in which only some members run with `--archive`. */
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
-import type { QuorateError } from '../../../src/common/errors.ts';
 import { createFederationOptions, type FederatedReads } from '../../../src/gateway/federation/federated-reads.ts';
 import { realCodec as codec } from '../../../src/platform/real/codec.ts';
 import { openRealExecutor } from '../../../src/platform/real/executor.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
+import { createArchiveUnreadableError, requireArchiveHeader } from '../../../src/service/archive/archive-lookup.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { createCell, FakeMember, respondUnavailable } from '../fake-members.ts';
@@ -27,6 +24,8 @@ function serve(member: FakeMember, { hasCandidate = false } = {}): void {
       void response.writeHead(status, { 'quorate-applied-index': 1 }).end(JSON.stringify(body));
     const hasArchive = (member.archive?.settings ?? null) !== null;
     if (pathname === '/api/v1/cluster') return member.onProbe(request, response);
+    if (requireArchiveHeader in request.headers && member.archive?.holdsBack === true && !hasArchive)
+      return send(503, { error: { code: 'unavailable', message: createArchiveUnreadableError().message } });
     if (pathname.endsWith('/archived')) return send(200, { hasArchive, files: 0, bytes: 0 });
     if (pathname.endsWith(traceId))
       return hasArchive && hasCandidate
@@ -88,19 +87,6 @@ test('a search fails if its member has restarted without the archive since the l
   const reads = await connect(archiving);
   archiving.archive = plain.archive;
   await expect(operations.search(reads)).rejects.toMatchObject(unreadableArchive);
-});
-
-test('a search that reaches a member without the archive is retryable, whichever member reports the status', async () => {
-  const { archive } = plain;
-  plain.archive = archiving.archive;
-  const reads = await connect(archiving, plain);
-  plain.archive = archive;
-  const outcomes = new Set<string>();
-  for (let n = 0; n < 24; n += 1) {
-    const [result] = await Promise.allSettled([operations.search(reads)]);
-    outcomes.add(result.status === 'fulfilled' ? 'ok' : (result.reason as QuorateError).code);
-  }
-  expect(outcomes).toEqual(new Set(['ok', 'unavailable']));
 });
 
 test('a search that a cell rejects regardless of its archive is a bad request', async () => {

@@ -12,23 +12,21 @@ interface NodeLimits {
   /** Each request times out once the node has counted this much of the range, starting from its end. */
   readonly coveredMs?: number;
   /** The node samples any range that is longer than this. */
-  readonly maxExactMinutes?: number;
   readonly deadlineMs?: number;
 }
 
 /** Counts the spans of a mock node that stores one span per second, and takes a second to answer each request. */
-async function count({ coveredMs = Infinity, maxExactMinutes = Infinity, deadlineMs = Infinity }: NodeLimits) {
+async function count({ coveredMs = Infinity, deadlineMs = Infinity }: NodeLimits) {
   const requestedSteps: number[] = [];
   const computeHistogram = async (_consistency: null, steps: TimeSteps) => {
     requestedSteps.push(steps.count);
     const completeMs = getStepsEndMs(steps) - coveredMs;
-    const isSampled = steps.count > maxExactMinutes;
     const counts = Array.from({ length: steps.count }, (_, step) => {
       const missingMs = Math.max(0, completeMs - (steps.fromMs + step * minuteMs));
-      return isSampled ? 100 : Math.max(0, 60 - missingMs / 1_000);
+      return Math.max(0, 60 - missingMs / 1_000);
     });
     const searchedTo = completeMs <= steps.fromMs ? null : `${completeMs}000000`;
-    return { result: { counts, errors: counts, counted: isSampled ? { share: 0.1 } : 'all', searchedTo } };
+    return { result: { counts, errors: counts, counted: 'all', searchedTo } };
   };
   const reads = { statistics: { computeHistogram } } as unknown as ChangeReads;
   const clock = { monotonicMs: () => 1_000 * requestedSteps.length };
@@ -38,14 +36,12 @@ async function count({ coveredMs = Infinity, maxExactMinutes = Infinity, deadlin
 test.each([
   ['in one request', {}, [44]],
   ['by continuing after a timeout', { coveredMs: 20.5 * minuteMs }, [44, 24, 4]],
-  ['by splitting a range that the node samples', { maxExactMinutes: 20 }, [44, 22, 11, 11, 22, 11, 11]],
 ])('counts the whole range %s', async (_, nodeLimits, requestedSteps) => {
   expect(await count(nodeLimits)).toMatchObject({ calls: Array<number>(44).fill(60), requestedSteps });
 });
 
 test.each([
   ['the node cannot count a single minute', { coveredMs: minuteMs / 2 }],
-  ['the node samples even a single minute', { maxExactMinutes: 0 }],
   ['the deadline passes', { coveredMs: 2.5 * minuteMs, deadlineMs: 5_000 }],
 ])('rejects if %s', async (_, nodeLimits) => {
   await expect(count(nodeLimits)).rejects.toMatchObject({ code: 'unavailable' });

@@ -196,8 +196,6 @@ function checkAccuracy({ cover }: Trial, counted: CountAccuracy, { condition, ma
     if (matches.length > 0) for (const { kind } of listConditions(condition)) cover(`span condition ${kind}`);
     return true;
   }
-  // Nothing in this test is large enough to justify a sample.
-  if ('share' in counted) throw new Error(`${label}: the result is a sample`);
   expect(counted.atLeast, label).toBeLessThanOrEqual(matches.length);
   expect(counted.atMost, label).toBeGreaterThanOrEqual(matches.length);
   cover('bounds');
@@ -429,7 +427,7 @@ async function checkMetric(trial: Trial): Promise<void> {
     const values = fields.map(([name]) => labels.find((other) => other.name === name)?.value);
     return samples.map(({ atNs, value }): [string, number] => [JSON.stringify([values, `${atNs}`]), value]);
   });
-  expect([result.isSample ?? false, result.wholeFromNs], label).toEqual([false, null]);
+  expect(result.wholeFromNs, label).toBeNull();
   const { repeated = 0 } = result;
   if (isSettled) expect(repeated, label).toBe(0);
   if (repeated > 0) {

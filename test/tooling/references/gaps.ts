@@ -139,7 +139,7 @@ A count that may include [resent spans](integrations.md#duplicate-exports) lacks
 
 | Field or header | In | Meaning |
 | --- | --- | --- |
-| \`counted\` | [Statistics](http.md#statistics) | \`"all"\` if the counts are exact. \`{"atLeast", "atMost"}\` if only bounds are known, for example because of resent spans. \`{"share"}\` if a cell that has not been [upgraded](upgrade.md) has estimated the counts from that fraction of the spans. |
+| \`counted\` | [Statistics](http.md#statistics) | \`"all"\` if the counts are exact. \`{"atLeast", "atMost"}\` if only bounds are known, for example because of resent spans. |
 | \`more\` | Statistics | A list has more items than the response contains. |
 | \`summarisedFrom\` (in ms), \`searchedTo\` (in ns) | Statistics | The time from which the results are complete, or \`null\` if they are complete for the whole time range. |
 | \`isApproximate\` | Each measure of an aggregation | The value is [estimated](explore.md#measures) or [uncertain](explore.md#uncertain-values), or may include resent spans. |

@@ -1,7 +1,7 @@
 /** The footer of the list, which states how complete the results are. */
 import { parseGapFields } from '../../../src/common/gap-encoding.ts';
 import { hasGap, isUndecidedGap, undecidedTracesMessage } from '../../../src/common/gaps.ts';
-import { formatBytes, pluralize, formatCount, formatTime, toMs, type TimeZone } from '../../format.ts';
+import { pluralize, formatCount, formatTime, toMs, type TimeZone } from '../../format.ts';
 import { isCappedList, type SearchState } from './search.ts';
 import { countTruncatedTraces } from './span-list.ts';
 
@@ -37,10 +37,6 @@ export function describeSearchCoverage(
       `The list is incomplete: ${pluralize(skippedFileNames.length, 'archive file', 'archive files')} could not be read (${skippedFileNames[0]}${skippedFileNames.length > 1 ? ' and others' : ''}).`,
     );
   sentences.push(...(trailer.warnings ?? []));
-  if (trailer.patternBytes !== undefined)
-    sentences.push(
-      `The regular expression was applied to only the first ${formatBytes(trailer.patternBytes)} of each value.`,
-    );
   if (truncatedCount > 0)
     sentences.push(
       `${pluralize(truncatedCount, 'trace has', 'traces have')} more matching spans than are listed here.`,

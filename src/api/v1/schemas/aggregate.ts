@@ -83,7 +83,7 @@ export const aggregateResult = schemaFor<AggregateResponse>()(
       ),
       'The parts of the time range in which some or all spans were not read.',
     ],
-    scope: [reportScope.optional(), 'What the result covers. Absent in partial results, and up to release 1.1.0.'],
+    scope: [reportScope.optional(), 'What the result covers. Absent in partial results.'],
     warnings: [strings, 'Why the result is incomplete or uncertain, for display.'],
   }),
 );

@@ -118,7 +118,7 @@ const backtest = object({
   kind,
   fired: [integer, 'How often the rule would have fired.'],
   ...coverage,
-  summary: [string.optional(), 'What the test has examined, for display. Absent up to release 1.1.0.'],
+  summary: [string, 'What the test has examined, for display.'],
   transitions: [z.array(transition), 'The first 1,000 transitions. For a trace rule, only the firings.'],
   values: [
     z.array(object({ timeMs: [integer, 'The time of the evaluation, in Unix milliseconds.'], value })),

@@ -37,7 +37,7 @@ const queryRule = object({
   query: [string, 'The condition that a span of the trace must meet. Empty for all traces.'],
   samplePpm: [integer, 'The share of the matching traces that is kept, in parts per million.'],
   days: [integer, 'How long the traces are kept, in days.'],
-  warnings: [strings.optional(), 'Why the rule may keep no traces. Absent up to release 1.1.0.'],
+  warnings: [strings.optional(), 'Why the rule may keep no traces.'],
   matchedTraces: [
     integer.nullable(),
     'The traces that matched in the last archived day. Null if no file has used the rule yet, or if the client cannot read all its tenants.',

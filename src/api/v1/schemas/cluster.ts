@@ -215,17 +215,15 @@ export const clusterStatus = modeStatus.extend(
     ],
     members: [z.array(member), 'The members. A null field of a member is unknown or does not apply.'],
     brokenLinks: [
-      z
-        .array(
-          object({
-            from: [string, 'The node that reports the failure.'],
-            to: [string, 'The node that it cannot connect to.'],
-            channel: [z.enum(['control', 'bulk']), '`bulk` if only the connection that carries spans is broken.'],
-            error: [string, 'The last error.'],
-          }),
-        )
-        .optional(),
-      'The broken connections between members, as far as their reports reach this node. Releases before 1.2.0 omit it.',
+      z.array(
+        object({
+          from: [string, 'The node that reports the failure.'],
+          to: [string, 'The node that it cannot connect to.'],
+          channel: [z.enum(['control', 'bulk']), '`bulk` if only the connection that carries spans is broken.'],
+          error: [string, 'The last error.'],
+        }),
+      ),
+      'The broken connections between members, as far as their reports reach this node.',
     ],
     applicants: [
       z.array(object({ id: [string, 'The node ID.'], peer: [string, 'Its address for other nodes.'] })),
@@ -261,7 +259,7 @@ export const clusterStatus = modeStatus.extend(
       z.array(disagreement),
       'The settings that affect the whole cluster, and on which the voters differ.',
     ],
-    backups: [z.array(backupStatus).optional(), 'The backups that have reported. Releases before 1.1.0 omit it.'],
+    backups: [z.array(backupStatus), 'The backups that have reported.'],
     packing: [
       schemaFor<NonNullable<Cluster['packingStatus']>>()(
         object({

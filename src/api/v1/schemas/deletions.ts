@@ -30,8 +30,8 @@ export const deletionGap = schemaFor<DeletionGap>()(
 );
 
 export const deletionCoverage = object({
-  complete: [boolean.optional(), 'True if no gap has `mayRemainReadable`. Releases before 0.7.0 omit it.'],
-  gaps: [z.array(deletionGap).optional(), 'Where the deletion does not reach, and why it may miss a match.'],
+  complete: [boolean.optional(), 'True if no gap has `mayRemainReadable`.'],
+  gaps: [z.array(deletionGap), 'Where the deletion does not reach, and why it may miss a match.'],
   tenants: [strings.optional(), 'The tenants that were searched. Absent if the server has no tenants.'],
 });
 
@@ -102,10 +102,7 @@ export const deletion = schemaFor<Deletion>()(
     atMs: [number, 'Since when no read returns the traces, in milliseconds since the Unix epoch.'],
     nodes: [z.array(nodeProgress), 'The progress of the purge on the disk of each node.'],
     archive: [archiveProgress.nullable(), 'The progress in the archive, or null if the traces were never archived.'],
-    backups: [
-      z.array(backupPurgeStatus).optional(),
-      'The progress in each known backup. Releases before 1.1.0 omit it.',
-    ],
+    backups: [z.array(backupPurgeStatus), 'The progress in each known backup.'],
   }),
 );
 

@@ -40,6 +40,6 @@ export const exportLine = z.union([
     isComplete: [boolean, 'False if matching spans may be missing. A stream without this line is incomplete too.'],
     warnings: [strings, 'Why the export is incomplete, and other caveats, for display.'],
     gaps: gapFields.gaps,
-    scope: [reportScope.optional(), 'What the export covers. Absent up to release 1.1.0.'],
+    scope: [reportScope, 'What the export covers.'],
   }),
 ]);

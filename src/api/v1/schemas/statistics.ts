@@ -1,4 +1,4 @@
-/** The responses of aggregations and listings. Counts are not declared as integers, because sampling may scale them. */
+/** The responses of aggregations and listings. Counts are not declared as integers, because the service map may scale them. */
 import { z } from 'zod';
 import type { DurationHistogram } from '../../../common/duration-histogram.ts';
 import type { ChangesResponse, CountAccuracy, GroupsResponse, MapEdge, MapNode } from '../../../common/api-types.ts';
@@ -34,11 +34,10 @@ export const accuracy = schemaFor<CountAccuracy>()(
       atLeast: [number, 'A lower bound on the total.'],
       atMost: [number, 'An upper bound on the total.'],
     }),
-    object({ share: [number, 'The fraction of the spans that was sampled.'] }),
   ]),
 );
 
-const counted = [accuracy, 'Whether the counts are exact, bounded, or estimated from a sample.'] as const;
+const counted = [accuracy, 'Whether the counts are exact or bounded.'] as const;
 const more = [marker, 'Present if the result is incomplete.'] as const;
 const summarisedFrom = [
   number.nullable(),
@@ -98,10 +97,6 @@ export const spanHistogram = object({
   searchedTo: [
     nanoseconds.nullable(),
     'The counts are complete from this time on, in nanoseconds since the Unix epoch. Null if all are complete.',
-  ],
-  sample: [
-    z.union([blockSample, object({ traces: [number, 'The number of traces that were read.'] })]).optional(),
-    'Present if the counts are based on a sample.',
   ],
   ...gapFields,
   isPart: [marker, 'Marks an intermediate result in NDJSON.'],
@@ -291,7 +286,10 @@ const change = object({
   spans: [number, 'The number of spans that match `q`.'],
   qOf: [string, 'A query for all such calls or, for the kind `calls`, for the requests that made them.'],
   of: [number, 'The number of spans that match `qOf`.'],
-  counted,
+  counted: [
+    z.xor([...accuracy.options, object({ share: [number, 'The fraction of the spans that was sampled.'] })]),
+    'Whether the counts are exact or bounded. Only an event that an old release stored can have `share`.',
+  ],
   usual: [number, 'The baseline fraction of failed or slow calls, or the baseline number of calls per request.'],
   baseline: [
     object({

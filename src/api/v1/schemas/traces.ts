@@ -20,7 +20,7 @@ export const traceSummary = schemaFor<TraceOverview>()(
       object({
         service: [string, 'The service of the root span.'],
         name: [string, 'The name of the root span.'],
-        durationNs: [nanoseconds.optional(), 'The duration of the root span. Releases before 0.4.0 omit it.'],
+        durationNs: [nanoseconds, 'The duration of the root span.'],
         path: requestPath,
       }).nullable(),
       'The earliest span without a parent, or null if there is none.',
@@ -96,10 +96,6 @@ export const searchEnd = object({
   warnings: [
     strings.optional(),
     'Why the query may miss traces, such as redaction. Only on the first page, and absent if there are none.',
-  ],
-  patternBytes: [
-    integer.optional(),
-    'Present if a node of version 1.0.0-rc.2 or older matched a pattern against only this many bytes of each value.',
   ],
 });
 

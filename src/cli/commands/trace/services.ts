@@ -2,7 +2,7 @@
 import { connectionSettings, jsonSetting } from '../../../config/client-flags.ts';
 import { formatDurationFlag, parseDurationMs } from '../../../config/flag-values.ts';
 import { formatCountAccuracy, formatDuration } from '../../../common/format.ts';
-import { fromPowerOfTwoBuckets, mergeDurations, computeQuantileNs } from '../../../common/duration-histogram.ts';
+import { mergeDurations, computeQuantileNs } from '../../../common/duration-histogram.ts';
 import { canBePathParameter } from '../../../common/path-parameters.ts';
 import { defineSettings } from '../../../config/settings.ts';
 import { defineClientCommand } from '../../client/client-command.ts';
@@ -118,10 +118,10 @@ interface SeriesSummary {
 }
 
 function summarizeSeries(
-  { name, kind, calls: callsPerStep, errors: errorsPerStep, durations, fineDurations }: Series,
+  { name, kind, calls: callsPerStep, errors: errorsPerStep, fineDurations }: Series,
   lookbackMs: number,
 ): SeriesSummary {
-  const histogram = mergeDurations(fineDurations ?? durations.map(fromPowerOfTwoBuckets));
+  const histogram = mergeDurations(fineDurations ?? []);
   const callCount = sumNumbers(callsPerStep);
   return {
     name,

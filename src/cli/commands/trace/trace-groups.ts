@@ -107,7 +107,7 @@ function formatRow(title: string, group: GroupStatistics): string[] {
   ];
 }
 
-/** Returns a phrase such as `20 of 34 values, estimated from 12% of the spans,`. */
+/** Returns a phrase such as `20 of 34 values, between 90 and 100 spans,`. */
 function describeCoverage(
   { groups, counted: countAccuracy, more: hasUncountedSpans }: GroupsResponse,
   shownCount: number,

@@ -168,7 +168,6 @@ async function printJson(pager: TracePager, settings: SearchSettings, bar: Progr
   // Written to stderr, because programs parse stdout.
   if (
     pager.hasMore ||
-    pager.patternBytes !== null ||
     pager.hasSkippedArchive ||
     pager.gaps.some(isUndecidedGap) ||
     hasGap(pager.gaps, 'lost', 'unreplicated')
@@ -251,18 +250,14 @@ async function browseResults(pager: TracePager, { settings, parameters, bar }: B
 /** Describes how much of the time range was searched. */
 function describeCoverage(pager: TracePager, settings: SearchSettings): string {
   if (pager.isRankingIncomplete) return 'The search timed out.';
-  const { searchedBackToMs, hasMore, patternBytes, hasSkippedArchive, gaps } = pager;
+  const { searchedBackToMs, hasMore, hasSkippedArchive, gaps } = pager;
   const skippedFiles = listFaults(gaps);
-  const patternNote =
-    patternBytes === null ? '' : ` The pattern was matched against only the first ${patternBytes} bytes of each value.`;
-  if (skippedFiles.length > 0)
-    return `The search skipped ${pluralize(skippedFiles.length, 'archive file')}.${patternNote}`;
-  if (searchedBackToMs !== null)
-    return `Searched back to ${formatShortTime(searchedBackToMs, settings['time-zone'])}.${patternNote}`;
-  if (gaps.some(isUndecidedGap)) return `${formatGapWarning(gaps, 'time range')}${patternNote}`;
-  if (hasSkippedArchive) return `Older traces are in the archive: add --archive to include them.${patternNote}`;
-  if (gaps.length > 0) return `${formatGapWarning(gaps, 'time range')}${patternNote}`;
-  return `${hasMore ? 'More results are available.' : 'Searched the whole time range.'}${patternNote}`;
+  if (skippedFiles.length > 0) return `The search skipped ${pluralize(skippedFiles.length, 'archive file')}.`;
+  if (searchedBackToMs !== null) return `Searched back to ${formatShortTime(searchedBackToMs, settings['time-zone'])}.`;
+  if (gaps.some(isUndecidedGap)) return formatGapWarning(gaps, 'time range') ?? '';
+  if (hasSkippedArchive) return 'Older traces are in the archive: add --archive to include them.';
+  if (gaps.length > 0) return formatGapWarning(gaps, 'time range') ?? '';
+  return hasMore ? 'More results are available.' : 'Searched the whole time range.';
 }
 
 const moreHint = ' Use --all or a higher --limit to see more.';

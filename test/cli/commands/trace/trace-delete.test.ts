@@ -18,6 +18,7 @@ const deletion: Deletion = {
     { id: 'n3', state: 'away', sinceMs: null },
   ],
   archive: { files: 9, left: 0, sinceMs: deletedMs + 120_000, failure: null },
+  backups: [],
 };
 
 let server: Server;
@@ -122,13 +123,6 @@ describe('quorate trace delete', () => {
     const { code, stdout } = await runQuorate('trace', 'delete', ...confirmed);
     expect([code, stdout]).toEqual([0, expect.stringContaining('unfinished in cell b')]);
     expect(requests.at(-1)).toEqual(['POST /api/v1/deletions?spans=0', '']);
-  });
-
-  it('if an older server omits `gaps`, a deletion by ID succeeds only without an archive', async () => {
-    result = deletion;
-    expect((await runQuorate('trace', 'delete', ids[0] ?? '')).code).toBe(1);
-    result = { ...deletion, archive: null };
-    expect((await runQuorate('trace', 'delete', ids[0] ?? '')).code).toBe(0);
   });
 
   it('reports that it recorded the ID of a trace without spans', async () => {
