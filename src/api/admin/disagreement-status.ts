@@ -23,13 +23,9 @@ export function formatDisagreement({ setting, nodes, pending }: Disagreement): D
       message: `--${setting} differs between the voters (${list}). The leader's value applies: use the same value on all nodes`,
     };
   const effect = inForce === null ? 'No value is in force yet' : `The value in force is ${inForce}`;
-  const alternative =
-    confirmation === null
-      ? ', and upgrade the nodes that run an older version'
-      : `, or restart one that has it with --confirm-policy-change ${confirmation}`;
   const advice =
-    setting === 'archive-rules' && confirmation !== null
-      ? `give all voters the same file. To remove, edit or shorten a rule, also restart one of them with --confirm-policy-change ${confirmation}`
-      : `start all voters with the intended value${alternative}`;
+    setting === 'archive-rules'
+      ? `give all voters the same file. To remove, edit or shorten a rule, also restart one of them with --confirm-policy-change ${pending.confirmation}`
+      : `start all voters with the intended value, or restart one that has it with --confirm-policy-change ${pending.confirmation}`;
   return { ...status, message: `a change of --${setting} is pending (${list}). ${effect}: ${advice}` };
 }

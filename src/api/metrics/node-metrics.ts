@@ -59,7 +59,7 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, metric
     'Time that log writes spent queued behind the previous write, in seconds.',
     () => cluster.latencyHistograms?.queues ?? null,
   );
-  // Kept for dashboards built for Quorate 0.2. Unlike the histograms above, these cannot be aggregated across nodes.
+  // Unlike the histograms above, these cannot be aggregated across nodes.
   for (const percentile of ['50', '99'] as const) {
     metrics.registerGauge(
       `quorate_log_sync_p${percentile}_seconds`,

@@ -470,8 +470,8 @@ const toCursorPosition = ({ first }: { readonly first: LogIndex }, group: number
 const toFileFirstIndex = (position: LogIndex): number => Math.floor((position - 1) / maxRowGroups);
 
 /**
- * Hashes the names of the files at a position. Returns 0 unless one of them may be the result of a rewrite, because
- * versions before 1.0 reject a cursor with a hash.
+ * Hashes the names of the files at a position. Returns 0 unless one of them may be the result of a rewrite,
+ * which keeps most cursors short.
  */
 function hashFileNames(position: LogIndex, files: readonly ArchivedFile[]): number {
   const names = files

@@ -13,7 +13,7 @@ export interface ReadSnapshot {
   readonly lastIndex: LogIndex;
   /**
    * The last unreplicated block of each origin in the local log. Empty if there are no such blocks. Null for a page
-   * token from a version before 1.0, whose pages each cover the current local log.
+   * token that lists no such blocks, whose pages each cover the current local log.
    */
   readonly localEnds: readonly LocalBlockId[] | null;
 }

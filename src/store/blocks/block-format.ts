@@ -88,9 +88,9 @@ export const sectionTags = {
   filter: 5,
   /** The boot ID and counter u64 of each block that was merged into this one (see block-merger.ts). */
   mergedIds: 6,
-  /** The exports that contributed spans (see export-list.ts). Written from format level 3. */
+  /** Counts the rerouted spans (see export-list.ts). May be absent if there are none. */
   exports: 7,
-  /** The number of the block's spans that are log records, as a u32. Absent if it is 0. Written from format level 8. */
+  /** The number of the block's spans that are log records, as a u32. Absent if it is 0. */
   recordCount: 8,
 } as const;
 export const frameRecordBytes = 16;

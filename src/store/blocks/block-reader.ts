@@ -70,7 +70,7 @@ export class BlockReader {
   readonly #fingerprints: DataView;
   readonly #sliceLengths: Uint32Array;
   readonly #summarySections: readonly [table: Uint8Array, filter: Uint8Array] | null;
-  /** The encoded list of exports (see `encodeExports`). Empty in blocks written by earlier versions. */
+  /** See export-list.ts. Empty if the block has no such section. */
   readonly exportList: Uint8Array;
   /**
    * The sections that this class does not parse. Except for the count of log records, they stay valid when spans are

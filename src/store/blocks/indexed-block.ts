@@ -14,7 +14,7 @@ export interface IndexedBlock {
   readonly summary: BlockSummary | null;
   /** Replaces the rollups of the summary. Required if it has none. */
   readonly rollups?: BlockRollups | null;
-  /** The encoded list of exports (see `encodeExports`). Absent if the block lists no exports. */
+  /** See export-list.ts. */
   readonly exportList?: Uint8Array;
 }
 

@@ -89,8 +89,7 @@ export function readSeries(reader: VarintReader): SeriesWithCounts {
   const longest = reader.readBytes(seriesCount);
   const frames = reader.readBytes(seriesCount);
   const [firstBucket, endBucket] = [reader.readBytes(seriesCount), reader.readBytes(seriesCount)];
-  // Only Quorate 0.3 uses the individual buckets, so only their sum is kept. Format 2 has its histograms in the
-  // rollups.
+  // Only the sum of the buckets is used. Later formats have their histograms in the rollups.
   const spanCounts = new Uint32Array(endBucket.length);
   for (let series = 0; series < endBucket.length && reader.isValid; series += 1)
     for (let bucket = firstBucket[series] as number; bucket < (endBucket[series] as number); bucket += 1)

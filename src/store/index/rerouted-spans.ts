@@ -1,16 +1,11 @@
 /** Spans that another cell may also have stored, because a gateway sent their export there first. */
 import { asIndex, type LogIndex } from '../../raft/types.ts';
-import { decodeExports } from '../blocks/export-list.ts';
 import { getUint64, setUint64, toDataView } from '../record.ts';
 
 export interface ReroutedSpans {
   readonly block: LogIndex;
   readonly spanCount: number;
 }
-
-/** `exportList` is the block's encoded list of exports. */
-export const countReroutedSpans = (exportList: Uint8Array): number =>
-  decodeExports(exportList).reduce((sum, { isSecondTry, spanCount }) => sum + (isSecondTry ? spanCount : 0), 0);
 
 const itemBytes = 20;
 
@@ -29,7 +24,7 @@ export function encodeReroutedSpans(items: readonly ReroutedSpans[]): Uint8Array
 }
 
 /**
- * Skips the items whose two indexes differ. Versions before 1.0 use them for exports that were resent to the same
+ * Skips the items whose two indexes differ. Releases before 1.0 stored them for exports that were resent to the same
  * cluster, which duplicate marks cover.
  */
 export function decodeReroutedSpans(bytes: Uint8Array): ReroutedSpans[] {

@@ -207,7 +207,7 @@ export function getTrimLimit(metadata: LogMetadata, clusterId: string | null): L
   return archive?.holdsBack === true ? archive.to : asIndex(Number.MAX_SAFE_INTEGER);
 }
 
-/** Returns undefined for empty metadata, so that the record omits the field, as Quorate 0.2 does. */
+/** Returns undefined for empty metadata, so that the record omits the field. */
 export function toStoredMetadata(metadata: LogMetadata): LogMetadata | undefined {
   const { modeEpoch, early, archive, erased, policy, alerts, backups } = metadata;
   const isEmpty =
