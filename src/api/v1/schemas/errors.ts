@@ -38,6 +38,6 @@ const error = object({
   deletions: [deletionList.shape.deletions.optional(), 'The deletions of the cells that did not fail.'],
   deletedIn: [strings.optional(), 'For an interrupted deletion, the cells that have recorded it.'],
   checkpoint: [string.optional(), 'The checkpoint of the cells that did not fail.'],
-}).extend(deletionCoverage.shape);
+}).extend(deletionCoverage.partial().shape);
 
 export const errorResponse = object({ error: [error, 'The error.'] });
