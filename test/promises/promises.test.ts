@@ -1,7 +1,8 @@
 /**
- * Backward compatibility: command lines, configuration files, clients and dashboards written for a release must keep
- * working. The text files in this directory list the whole public interface, and are generated from the code.
- * `UPDATE=1` adds new entries, and never removes one.
+ * Command lines, configuration files, clients and dashboards that follow the manual of the last release must keep
+ * working (docs/upgrade.md). The text files in this directory are generated from the code, and list the interface of that
+ * release and everything added since. `UPDATE=1` adds new entries, and never removes one. Delete a line by hand if no
+ * release documented it, or if users gain from its removal and CHANGELOG.md gives the upgrade step.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -47,7 +48,7 @@ test.each([
   if (shouldUpdate) writeFileSync(file, `${[...recorded, ...added].toSorted().join('\n')}\n`);
   expect(
     listMissing(actual),
-    `these parts of the public interface were removed or changed: restore them. If one was never released, delete its line from test/promises/${name}.txt`,
+    `these parts of the public interface were removed or changed: restore them. If the last release did not document one, or CHANGELOG.md gives its upgrade step, delete its line from test/promises/${name}.txt`,
   ).toEqual([]);
   expect(shouldUpdate ? [] : added, 'new entries: record them with `UPDATE=1 npx vitest run test/promises`').toEqual(
     [],
