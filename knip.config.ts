@@ -39,6 +39,7 @@ const config: KnipConfig = {
     'test/model/main.ts',
     'test/sim/find-plant-seeds.ts',
     'test/sim/main.ts',
+    'test/releases/record.ts',
     'test/soak/main.ts',
     'test/store/packs/make-fixture.ts',
     'test/tooling/*.ts',

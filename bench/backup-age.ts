@@ -14,7 +14,6 @@ import { type BackupLayout, manifestKey } from '../src/backup/manifest.ts';
 import { formatBytes, formatCount } from '../src/common/format.ts';
 import { writeSyntheticBackup } from '../test/backup/synthetic-backup.ts';
 import { createBucketEnvironment } from '../test/object-store/mock-bucket.ts';
-import { unpackRelease } from '../test/support/release.ts';
 import { logProgress, parsePositiveInteger } from './harness/command-line.ts';
 import { readChildrenCpuUs } from './harness/measure.ts';
 import { MemoryBucket } from './harness/memory-bucket.ts';
@@ -28,13 +27,9 @@ const directory = mkdtempSync(join(tmpdir(), 'quorate-backup-age-'));
 process.once('exit', () => rmSync(directory, { recursive: true, force: true }));
 
 /** Returns the peak resident size and the CPU time of the command. */
-async function run(
-  executable: string,
-  args: readonly string[],
-  bucket: MemoryBucket,
-): Promise<{ peakBytes: number; cpuSeconds: number }> {
+async function run(args: readonly string[], bucket: MemoryBucket): Promise<{ peakBytes: number; cpuSeconds: number }> {
   const startCpuUs = readChildrenCpuUs();
-  const running = promisify(execFile)(executable, args, {
+  const running = promisify(execFile)(program, args, {
     env: { ...process.env, ...createBucketEnvironment(bucket.url) },
   });
   const result = running.then(() => true);
@@ -72,12 +67,11 @@ async function measureRuns(days: number, layout: BackupLayout, isLegacy: boolean
     const node = (await testbed.startQuorate()).cluster.node('n1');
     await node.stop();
     rmSync(node.data, { recursive: true });
-    await run(program, ['restore', '--from', lastFilePath, '--data', node.data], bucket);
+    await run(['restore', '--from', lastFilePath, '--data', node.data], bucket);
     await node.start();
     for (const ordinal of isLegacy ? ['first', 'second'] : ['any']) {
       bucket.requestCount = 0;
       const { peakBytes, cpuSeconds } = await run(
-        program,
         ['backup', '--url', node.http, '--to', layout === 'bucket' ? location : path],
         bucket,
       );
@@ -103,24 +97,24 @@ await measureRuns(days, 'directory', false);
 await measureRuns(days, 'bucket', true);
 console.log(formatTable(['backup', 'run', 'peak MiB', 'CPU seconds', 'requests', 'manifest'], runRows).join('\n'));
 
-const release = unpackRelease('1.0.0');
 const restoreRows: string[][] = [];
-for (const [label, executable, isLegacy] of [
-  ['1.0.0', release.program, true],
-  ['current, backup of 1.0.0', program, true],
-  ['current', program, false],
+for (const [label, isLegacy] of [
+  ['backup of 1.0.0', true],
+  ['current backup', false],
 ] as const) {
   logProgress(`restore: ${label}`);
   const [bucket, data] = [await MemoryBucket.listen(), join(directory, label)];
   writeSyntheticBackup({ fileCount: 7 * runsPerDay, layout: 'bucket', isLegacy, put: bucket.put });
-  // 1.0.0 sends one request at a time, so its wait follows from their number.
-  bucket.latencyMs = executable === program ? latencyMs : 0;
-  await run(executable, ['restore', '--from', location, '--data', data], bucket);
-  const waitMs = bucket.maxInFlight === 1 && bucket.latencyMs === 0 ? bucket.requestCount * latencyMs : bucket.busyMs;
-  restoreRows.push([label, formatCount(bucket.requestCount), String(bucket.maxInFlight), formatFigure(waitMs / 1e3)]);
+  bucket.latencyMs = latencyMs;
+  await run(['restore', '--from', location, '--data', data], bucket);
+  restoreRows.push([
+    label,
+    formatCount(bucket.requestCount),
+    String(bucket.maxInFlight),
+    formatFigure(bucket.busyMs / 1e3),
+  ]);
   bucket.close();
 }
-release.remove();
 console.log(
   formatTable(['restore of a week', 'requests', 'most in flight', 'seconds waiting'], restoreRows).join('\n'),
 );

@@ -237,8 +237,8 @@ describe.skipIf(!canRun)('containers', () => {
     }
   });
 
-  test('a rolling upgrade from 0.2.0 under load loses nothing', async () => {
-    const cluster = await start(buildReleaseImage('0.2.0'));
+  test('a rolling upgrade from 1.2.0 under load loses nothing', async () => {
+    const cluster = await start(buildReleaseImage('1.2.0'));
     const traffic = new TrafficGenerator(cluster, 5);
     traffic.start();
     for (const id of cluster.ids) {

@@ -1,14 +1,12 @@
 /**
  * Several independent clusters (cells) behind a gateway: retention rules across cells, a retired cell, a corrupt
- * archive, and cells that run older releases.
+ * archive, and cells that run the previous release.
  */
 import { globSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
-import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
 import type { CellState } from '../../src/config/cells-file.ts';
-import { minFormatLevelForUrlAddresses } from '../../src/raft/format-level.ts';
 import { TestNode } from '../api/test-node.ts';
 import { type CliResult, runCli } from '../cli/run-quorate.ts';
 import { TestGateway } from '../gateway/test-gateway.ts';
@@ -16,10 +14,8 @@ import { requestJson, createExport, createTraceId } from '../gateway/proxied-cel
 import { startArchivedNode, writeFakeDuckDb } from '../support/archived-node.ts';
 import type { NodeEnvironment, TestCluster } from '../support/cluster.ts';
 import { startTestCluster, createTestDirectory } from '../support/fixtures.ts';
-import { getJson, sendSpans, toNs } from '../support/json-spans.ts';
 import { changeMembers, membersPath } from '../support/membership.ts';
 import { fetchMetric } from '../support/metrics.ts';
-import { packLog } from '../support/node-packing.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { unpackRelease } from '../support/release.ts';
 import { trimLog } from '../support/trim-log.ts';
@@ -166,45 +162,8 @@ test('a retired cell shrinks to one node, whose archive still supports reads, pr
   await eventually('the archive to be purged', async () => (await fetchArchive(old)).spans === spans - 1);
 });
 
-test.each([
-  ['0.6.0', 0],
-  ['0.5.0', 2],
-] as const)('reports a cell that runs %s, and fails both a hold and a deletion', async (release, remainingSpans) => {
-  const { program, remove } = unpackRelease(release);
-  onTestFinished(remove);
-  const directory = createTestDirectory('old-cell');
-  const [current, old] = await Promise.all([
-    startTestCluster({ nodes: 1, settings: createSettings(join(directory, 'current')) }),
-    startTestCluster({ nodes: 1, program, settings: { QUORATE_ARCHIVE: join(directory, 'old') } }),
-  ]);
-  // `holdsBack` means that retention waits for the archive, so archiving has started.
-  for (const cluster of [old, current])
-    await eventually('archiving to start', async () => (await fetchArchive(cluster)).holdsBack);
-  const url = await startGateway({ current: ['write', getUrl(current)], old: ['write', getUrl(old)] });
-  const [split, unsplit] = [createTraceId(), createTraceId()];
-  await store(getUrl(current), createExport([split, unsplit]));
-  await store(getUrl(old), createExport([split], { 'user.id': 'ada' }));
-
-  expect(await runCli(['trace', 'hold', unsplit, '--ticket', 'case 12', '--url', url])).toMatchObject({
-    code: 1,
-    stderr: expect.stringMatching(/cell old: .*older version/),
-  });
-  const { code, stdout, stderr } = await runCli([
-    'trace',
-    'delete',
-    '--where',
-    'user.id=ada',
-    '--confirm',
-    '1',
-    '--url',
-    url,
-  ]);
-  expect([code, stdout + stderr]).toEqual([1, expect.stringMatching(/cell old.*older/)]);
-  expect(await countSpans(url, split)).toBe(remainingSpans);
-});
-
 test('cells of the previous release keep accepting exports, and a new cell gets their deletions', async () => {
-  const { program, remove } = unpackRelease('5dcdaf9c');
+  const { program, remove } = unpackRelease('1.2.0');
   onTestFinished(remove);
   const [a, b, added] = await Promise.all([
     startTestCluster({ nodes: 1, program }),
@@ -221,7 +180,6 @@ test('cells of the previous release keep accepting exports, and a new cell gets 
   const url = await startGateway({ a: ['read', getUrl(a)], b: ['read', getUrl(b)], c: ['write', getUrl(added)] });
   await store(url, createExport([deleted, kept]));
   expect([await countSpans(url, deleted), await countSpans(url, kept)]).toEqual([0, 2]);
-  expect((await requestJson(url, 'GET', '/api/v1/usage')).body).toMatchObject({ approximate: true });
 });
 
 test('a flipped bit in the archive of one cell is reported by lookups and deletions through the gateway', async () => {
@@ -247,65 +205,4 @@ test('a flipped bit in the archive of one cell is reported by lookups and deleti
     complete: false,
     gaps: expect.arrayContaining([expect.objectContaining({ reason: 'archive-unreadable', cell: 'b', names: [name] })]),
   });
-});
-
-test('a cell that runs 1.1.0 rejects the new fields, and its blocks keep their summaries after the upgrade', async () => {
-  const { program, remove } = unpackRelease('1.1.0');
-  onTestFinished(remove);
-  const node = (await startTestCluster({ nodes: 1, program })).node('n1');
-  const url = await startGateway({ old: ['write', node.http] });
-  const startNs = toNs(Date.now() - 600_000);
-  /** Only the larger export fills several frames, and so stores its summary. */
-  const sendCalls = async (service: string): Promise<void> => {
-    for (const count of [1, 2_000]) {
-      const values = { 'http.url': `https://rates.example/${'x'.repeat(100)}` };
-      const call = { service, name: 'GET', kind: 3, startNs, endNs: startNs + 1n, values };
-      const trace = `${service} ${count}`;
-      await sendSpans(
-        node.http,
-        Array.from({ length: count }, (_, id) => ({ ...call, trace, id: `${id}` })),
-      );
-    }
-  };
-  await sendCalls('before');
-  const requests = [
-    'traces?q=status_message:timeout',
-    'traces?q=span_id=00f067aa0ba902b7',
-    'aggregate?measure=count&by=status_message',
-    'aggregate?measure=distinct(span_id)',
-    'groups?by=failed',
-  ];
-  for (const request of requests) {
-    const response = await fetch(`${url}/api/v1/${request}`);
-    expect([request, response.status, await response.text()]).toEqual([request, 400, expect.stringMatching(/older/)]);
-  }
-  for (const request of ['traces?q=failed=true', 'groups?by="failed"'])
-    expect((await fetch(`${url}/api/v1/${request}`)).status).toBe(200);
-
-  expect(await node.stop()).toBe('exit code 0');
-  node.program = currentProgramPath;
-  await node.start();
-  await eventually('the new level', async () => {
-    const { formatLevel } = await getJson<{ formatLevel: number }>(`${node.http}/api/v1/cluster`);
-    return formatLevel >= minFormatLevelForUrlAddresses;
-  });
-  await sendCalls('after');
-  // Packing verifies that each block is rebuilt byte for byte.
-  await packLog(node);
-  for (const request of requests) await eventually(request, async () => (await fetch(`${url}/api/v1/${request}`)).ok);
-  expect(await getJson(`${node.http}/api/v1/traces`, { q: 'to:rates.example', timeout: 'max' })).toHaveProperty(
-    'traces.length',
-    4,
-  );
-  for (const [service, to] of [
-    ['before', undefined],
-    ['after', 'rates.example'],
-  ] as const) {
-    const { series } = await getJson<{ series: { to?: string }[] }>(`${node.http}/api/v1/services/${service}/red`, {
-      by: 'call',
-    });
-    expect(series.map((calls) => calls.to || undefined)).toEqual([to]);
-  }
-  expect(await node.stop()).toBe('exit code 0');
-  expect(await runCli(['verify', '--data', node.data])).toMatchObject({ code: 0 });
 });

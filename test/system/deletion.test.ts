@@ -1,13 +1,8 @@
-/**
- * Deleted traces are purged from every disk despite concurrent failures, even if an older release stored them
- * (docs/deletion.md).
- */
+/** Deleted traces are purged from every disk despite concurrent failures (docs/deletion.md). */
 import { rmSync } from 'node:fs';
-import { expect, onTestFinished, test } from 'vitest';
-import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
+import { expect, test } from 'vitest';
 import type { Deletion } from '../../src/common/api-types.ts';
 import { openRealPlatform } from '../../src/platform/real/platform.ts';
-import { supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { decodeEntry } from '../../src/store/log/entry.ts';
 import { entriesEndKey, entryKey } from '../../src/store/log/log-keys.ts';
 import { runCli } from '../cli/run-quorate.ts';
@@ -15,7 +10,6 @@ import type { TestCluster } from '../support/cluster.ts';
 import { startTestCluster } from '../support/fixtures.ts';
 import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
-import { unpackRelease } from '../support/release.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { findStoredKeywords } from '../support/stored-bytes.ts';
 import { TrafficGenerator } from '../support/traffic.ts';
@@ -130,47 +124,4 @@ test('two traces deleted under load while leaders are killed are purged everywhe
       code: 0,
       stdout: expect.stringContaining('No block contains spans of the 2 deleted traces.'),
     });
-});
-
-test('deletes a trace stored by release a611b5d after an upgrade, and leaves all other traces byte for byte unchanged', async () => {
-  const { program, remove } = unpackRelease('a611b5d');
-  onTestFinished(remove);
-  const cluster = await startTestCluster({ program });
-  const random = new SeededRandom(41);
-  const [secret, marker] = ['1'.repeat(32), 'Ada-Lovelace-4711'];
-  const [first = cluster.client('n1')] = cluster.clients;
-  const others: string[] = [];
-  for (let index = 0; index < 40; index += 1) {
-    const { traceId, body } = createSmallExport(random, { spans: random.between(1, 30), noiseBytes: 100 });
-    others.push(traceId);
-    await send(first, index % 10 === 5 ? Buffer.concat([body, createKeywordExport(secret, marker)]) : body);
-  }
-  const fetchTraceHex = async ({ url }: QuorateClient, traceId: string): Promise<string> => {
-    const response = await fetch(`${url}/api/v1/traces/${traceId}`, { headers: { accept: 'application/x-protobuf' } });
-    expect(response.status).toBe(200);
-    return Buffer.from(await response.arrayBuffer()).toString('hex');
-  };
-  const fetchAllTraces = (client: QuorateClient): Promise<string[]> =>
-    Promise.all(others.map((id) => fetchTraceHex(client, id)));
-  const before = await fetchAllTraces(first);
-  expect(await first.fetchSpanIds(secret)).not.toEqual([]);
-
-  for (const node of cluster.nodes) {
-    expect(await node.stop()).toBe('exit code 0');
-    node.program = currentProgramPath;
-    await node.start();
-  }
-  const isLevelRaised = async (): Promise<boolean> => {
-    const states = await Promise.all(cluster.clients.map((client) => client.fetchClusterView()));
-    return states.every(
-      (state) => (state as { formatLevel?: number } | undefined)?.formatLevel === supportedFormatLevels.newest,
-    );
-  };
-  await eventually(`format level ${supportedFormatLevels.newest} on every node`, isLevelRaised);
-  await deleteTrace(first, secret);
-  await waitUntilPurged(cluster, 1);
-  for (const client of cluster.clients) expect(await fetchAllTraces(client)).toEqual(before);
-  await expectPurged(cluster, { [secret]: marker });
-  for (const { data } of cluster.nodes)
-    expect(await runCli(['verify', '--data', data])).toMatchObject({ code: 0, stderr: '' });
 });

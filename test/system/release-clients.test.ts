@@ -1,66 +1,60 @@
-/** The commands and gateways of earlier releases work against current nodes, which docs/upgrade.md upgrades before them. */
+/** The commands and gateways of 1.2.0 work against current nodes, which docs/upgrade.md upgrades before them. */
 import { execFile } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { describe, expect, onTestFinished, test } from 'vitest';
-import type { ApiResponse } from '../../src/api/v1/client-types.ts';
+import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
 import { LocalGateway } from '../../src/cli/dev/local-gateway.ts';
 import { allocatePort } from '../../src/cli/dev/local-ports.ts';
-import { supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { createCleanEnvironment } from '../cli/run-quorate.ts';
+import { waitForNewestFormatLevel } from '../support/data-fixtures.ts';
 import { createTestDirectory, startTestCluster } from '../support/fixtures.ts';
-import { getJson } from '../support/json-spans.ts';
 import { findKeywordTraces, sendKeywordTrace, toKeywordTraceId } from '../support/keyword-traces.ts';
-import { eventually } from '../support/quorate-client.ts';
-import { type Release, unpackRelease } from '../support/release.ts';
+import { unpackRelease } from '../support/release.ts';
+
+const { program: oldProgram, remove } = unpackRelease('1.2.0');
+afterAll(remove);
 
 /** Returns the output of a command, and rejects if the command fails. */
-async function runCommand(program: string, url: string, args: readonly string[]): Promise<string> {
+async function runCommand(url: string, args: readonly string[]): Promise<string> {
   const env = { ...createCleanEnvironment(), QUORATE_URL: url };
-  return (await promisify(execFile)(program, args, { env })).stdout;
+  return (await promisify(execFile)(oldProgram, args, { env })).stdout;
 }
 
 async function startCurrentNode(): Promise<string> {
   const url = (await startTestCluster({ nodes: 1 })).node('n1').http;
-  await eventually('the newest level', async () => {
-    const { formatLevel } = await getJson<ApiResponse<'getClusterStatus'>>(`${url}/api/v1/cluster`);
-    return formatLevel === supportedFormatLevels.newest;
-  });
+  await waitForNewestFormatLevel(url);
   return url;
 }
 
-async function startGateway(program: string, backendFlags: readonly string[]): Promise<string> {
+async function startGateway(backendFlags: readonly string[]): Promise<string> {
   const [http, grpc] = [`127.0.0.1:${await allocatePort()}`, `127.0.0.1:${await allocatePort()}`];
   const gateway = new LocalGateway({ id: 'gateway', backendFlags, http, grpc });
-  gateway.program = program;
+  gateway.program = oldProgram;
   onTestFinished(async () => void (await gateway.stop()));
   await gateway.start();
-  expect(gateway.process?.spawnargs).toContain(program);
+  expect(gateway.process?.spawnargs).toContain(oldProgram);
   return gateway.http;
 }
 
-async function startGatewayWithCells(program: string): Promise<string> {
+async function startGatewayWithCells(): Promise<string> {
   const urls = [await startCurrentNode(), await startCurrentNode()];
   const cells = urls.map((url, index) => ({ name: `c${index}`, state: 'write', urls: [url] }));
   const path = join(createTestDirectory('cells'), 'cells.json');
   writeFileSync(path, JSON.stringify({ cells }));
-  return startGateway(program, ['--cells', path]);
+  return startGateway(['--cells', path]);
 }
 
-const targets: Record<string, (program: string) => Promise<string>> = {
+const targets: Record<string, () => Promise<string>> = {
   'a current node': startCurrentNode,
-  'their gateway with current members': async (program) =>
-    startGateway(program, ['--members', await startCurrentNode()]),
+  'their gateway with current members': async () => startGateway(['--members', await startCurrentNode()]),
   'their gateway with current cells': startGatewayWithCells,
 };
 
-describe.each<Release>(['1.1.0', '1.2.0'])('the commands of %s', (release) => {
+describe('the commands of 1.2.0', () => {
   test.each(Object.entries(targets))('read and delete traces through %s', async (_, start) => {
-    const { program, remove } = unpackRelease(release);
-    onTestFinished(remove);
-    const url = await start(program);
-    const run = (...args: readonly string[]): Promise<string> => runCommand(program, url, args);
+    const url = await start();
+    const run = (...args: readonly string[]): Promise<string> => runCommand(url, args);
     const keywords = ['Ada-Lovelace', 'Charles-Babbage', 'Grace-Hopper', 'Alan-Turing'] as const;
     const [ada, ...others] = keywords;
     const runAndListKeywords = async (...args: readonly string[]): Promise<string[]> => {
@@ -86,8 +80,6 @@ describe.each<Release>(['1.1.0', '1.2.0'])('the commands of %s', (release) => {
   });
 
   test('show the status of a current cluster', async () => {
-    const { program, remove } = unpackRelease(release);
-    onTestFinished(remove);
-    expect(await runCommand(program, await startCurrentNode(), ['cluster', 'status'])).toMatch(/n1 .*leader +ready/);
+    expect(await runCommand(await startCurrentNode(), ['cluster', 'status'])).toMatch(/n1 .*leader +ready/);
   });
 });

@@ -1,133 +1,224 @@
 /**
- * Data stored by Quorate 0.3.1 passes `quorate verify` before and after an upgrade, and statistics count every span
- * (rule S5 in docs/protocol.md).
+ * The data that any release stored opens whole: its data directory, backup, archive and proof. test/releases/README.md
+ * describes the fixtures, and release-cases.test.ts covers those that record a special situation.
  */
-import { execFile } from 'node:child_process';
-import { setTimeout as delay } from 'node:timers/promises';
-import { promisify } from 'node:util';
-import { expect, onTestFinished, test } from 'vitest';
-import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
-import { supportedFormatLevels, firstReleaseByFormatLevel } from '../../src/raft/format-level.ts';
-import { runCli } from '../cli/run-quorate.ts';
-import { TestCluster } from '../support/cluster.ts';
-import { OtlpWorkload, createSmallExport } from '../support/otlp-workload.ts';
-import { bytesField, fixed64Field, messageField } from '../support/protobuf-writer.ts';
+import { existsSync, globSync, readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, test, vi } from 'vitest';
+import type { ApiResponse } from '../../src/api/v1/client-types.ts';
+import type { Deletion } from '../../src/common/api-types.ts';
+import { sha256Hex } from '../../src/platform/digest.ts';
+import {
+  checkSearches,
+  checkTraces,
+  type ExpectedTrace,
+  fetchHeldTraceIds,
+  fetchSpans,
+  type FixtureManifest,
+  fixtureRange,
+  listFixtures,
+  searchTraceIds,
+} from '../releases/fixture.ts';
+import { createTraceExport } from '../releases/recording.ts';
+import {
+  DataFixture,
+  expectSuccess,
+  fetchStatus,
+  waitForNewestFormatLevel,
+  waitUntilRemoved,
+} from '../support/data-fixtures.ts';
+import { deriveTraceId, getJson } from '../support/json-spans.ts';
+import { fetchPackingStatus, packLog, waitUntilIndexed } from '../support/node-packing.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
-import { unpackRelease } from '../support/release.ts';
-import { SeededRandom } from '../support/seeded-random.ts';
-import { encodeAttribute } from '../support/shop-model.ts';
+import { findStoredKeywords } from '../support/stored-bytes.ts';
+import { hangTimeoutMs } from '../support/timeouts.ts';
 
-/** More than the 1,024 series that a block tracks by name. */
-const nameCount = 3_000;
+// Commands time out if many nodes start at once.
+vi.setConfig({ maxConcurrency: 2 });
 
-function createWideExport(random: SeededRandom, startMs: number): Buffer {
-  const start = BigInt(startMs) * 1_000_000n;
-  const spans = Array.from({ length: nameCount }, (_, name) =>
-    messageField(2, [
-      ...[bytesField(1, random.bytes(16)), bytesField(2, random.bytes(8)), bytesField(5, `report ${name}`)],
-      ...[fixed64Field(7, start), fixed64Field(8, start + 1_000_000n)],
-      encodeAttribute(9, 'noise', random.bytes(60).toString('base64')),
+const polling = { intervalMs: 200 };
+
+/** A release's main fixture is named after its version or commit, and after the release that upgraded it, if any. */
+const nodeFixtures = listFixtures().filter((name) => /^[\w.]+(?:-rc\.\d+)?(?:-via-[\d.]+)?$/.test(name));
+const clusterFixtures = listFixtures().filter((name) => name.endsWith('-cluster'));
+/** A take-over must copy the files of these releases. */
+const releasesWithoutFence = new Set(['0.5.0', '0.6.0']);
+
+/** Checks lookups, searches, statistics and holds. */
+async function expectAnswers(url: string, manifest: FixtureManifest): Promise<void> {
+  await checkTraces(url, manifest.traces);
+  await checkSearches(url, manifest.searches);
+  const searchable = manifest.traces.filter(
+    ({ tenant, state, spanCount }) => tenant === 'default' && state === 'stored' && spanCount > 0,
+  );
+  expect(await searchTraceIds(url, '')).toEqual(searchable.map(({ traceId }) => traceId).toSorted());
+  const { series } = await eventually('complete statistics', async () => {
+    const services = await getJson<ApiResponse<'listServices'>>(`${url}/api/v1/services`, fixtureRange);
+    return services.summarisedFrom === null && services;
+  });
+  const callsByService = series.map(({ name, calls }) => [name, calls.reduce((sum, count) => sum + count, 0)]);
+  expect(Object.fromEntries(callsByService)).toMatchObject(manifest.callsByService);
+  expect(await fetchHeldTraceIds(url)).toEqual(manifest.heldTraceIds);
+}
+
+/** Checks that deleted traces cannot be sent again, and that held traces cannot be deleted. */
+async function expectRulesInForce(client: QuorateClient, { traces, heldTraceIds }: FixtureManifest): Promise<void> {
+  for (const { label, traceId } of traces.filter(({ state }) => state === 'deleted')) {
+    expect((await client.export(createTraceExport(label))).detail).toMatch(/^200 .*deleted/s);
+    expect(await fetchSpans(client.url, traceId, 'default')).toEqual([]);
+  }
+  for (const traceId of heldTraceIds)
+    expect(await client.sendAdminRequest('POST', '/api/v1/deletions', { traceId })).toMatchObject({ status: 409 });
+}
+
+/** Sends a trace that starts outside the range of the fixtures' searches, and looks it up. */
+async function expectNewWrite(client: QuorateClient): Promise<void> {
+  const body = createTraceExport('new', [{}], 10_000_000);
+  await eventually('an ack', async () => (await client.export(body)).outcome === 'ok');
+  expect(await fetchSpans(client.url, deriveTraceId('new'), 'default')).toHaveLength(1);
+}
+
+/** Each of these traces shares its block, pack or archive file with others. */
+const doomedLabels = ['doomed-in-log', 'doomed-in-archive', 'doomed-in-pack'];
+
+/** Deletes traces, waits for the purge, and returns the new answers. */
+async function deleteTraces(
+  client: QuorateClient,
+  manifest: FixtureManifest,
+  labels: readonly string[],
+): Promise<FixtureManifest> {
+  const doomed = manifest.traces.filter(({ label }) => labels.includes(label));
+  expect(doomed).toHaveLength(labels.length);
+  for (const { traceId } of doomed)
+    expect(await client.sendAdminRequest('POST', '/api/v1/deletions', { traceId })).toMatchObject({ status: 200 });
+  const isPurged = async (): Promise<boolean> => {
+    const { deletions } = await getJson<{ deletions: Deletion[] }>(`${client.url}/api/v1/deletions`);
+    return deletions.every(
+      ({ nodes, archive }) => nodes.every(({ state }) => state === 'clean') && (archive?.left ?? 0) === 0,
+    );
+  };
+  await eventually('the purge', isPurged, polling);
+  const traces = manifest.traces.map((trace): ExpectedTrace =>
+    doomed.includes(trace) ? { ...trace, state: 'deleted' } : trace,
+  );
+  return { ...manifest, traces };
+}
+
+const listDeletedKeywords = ({ traces }: FixtureManifest): string[] =>
+  traces.filter(({ state }) => state === 'deleted').map(({ label }) => `keyword-${label}`);
+
+const hashArchiveFiles = (location: string): Record<string, string> =>
+  Object.fromEntries(
+    globSync('{spans,logs,filters}/*/*/*', { cwd: location }).map((name) => [
+      name,
+      sha256Hex(readFileSync(join(location, name))),
     ]),
   );
-  return messageField(1, [messageField(1, [encodeAttribute(1, 'service.name', 'reports')]), messageField(2, spans)]);
+
+async function expectOldProofs(fixture: DataFixture, url: string): Promise<void> {
+  const verify = (proof: string): Promise<string> =>
+    expectSuccess(['proof', 'verify', proof, '--checkpoint', fixture.resolve('checkpoint')]);
+  await verify(fixture.resolve('proof'));
+  // The trace's file has been rewritten twice since the checkpoint.
+  const proof = await expectSuccess(['trace', 'prove', deriveTraceId('proven'), '--url', url]);
+  await verify(fixture.write('new-proof', proof));
 }
 
-interface ServicesResponse {
-  readonly series: readonly { readonly name: string; readonly calls: readonly number[] }[];
-  /** The time from which blocks are summarized, or null if all are. */
-  readonly summarisedFrom: number | null;
-}
+describe.concurrent('a node', () => {
+  test.for(nodeFixtures)('opens, changes, packs and reindexes the data of %s', async (name, { onTestFinished }) => {
+    const fixture = new DataFixture(name, onTestFinished);
+    const verifyData = (): Promise<string> => expectSuccess(['verify', '--data', fixture.resolve('n1')]);
+    const archiveHashes = hashArchiveFiles(fixture.resolve('archive'));
+    await verifyData();
 
-/**
- * Counts a service's calls in the hour around `aroundMs`. Returns undefined if the request fails or the node has not
- * summarized all blocks.
- */
-async function countCalls({ url }: QuorateClient, service: string, aroundMs: number): Promise<number | undefined> {
-  const time = `from=${aroundMs - 1_800_000}&to=${aroundMs + 1_800_000}`;
-  const response = await fetch(`${url}/api/v1/services?${time}`).catch(() => undefined);
-  if (response?.status !== 200) return undefined;
-  const { series, summarisedFrom } = (await response.json()) as ServicesResponse;
-  const calls = series.find(({ name }) => name === service)?.calls ?? [];
-  return summarisedFrom === null ? calls.reduce((sum, count) => sum + count, 0) : undefined;
-}
+    const cluster = await fixture.start({ QUORATE_PACK_AFTER: 'off' });
+    const node = cluster.node('n1');
+    const client = cluster.client('n1');
+    await waitForNewestFormatLevel(client.url);
+    await expectAnswers(client.url, fixture.manifest);
+    const hasPacks = fixture.manifest.settings['QUORATE_PACK_AFTER'] !== undefined;
+    expect((await fetchPackingStatus(node)).packCount > 0).toBe(hasPacks);
+    await expectRulesInForce(client, fixture.manifest);
+    const sentMs = Date.now();
+    await expectNewWrite(client);
+    if (existsSync(fixture.resolve('archive'))) {
+      const isArchived = async (): Promise<boolean> =>
+        ((await fetchStatus(client.url)).archive?.archivedToMs ?? 0) >= sentMs;
+      await eventually('a new archive file', isArchived, polling);
+      expect(Object.keys(archiveHashes)).not.toEqual([]);
+      expect(hashArchiveFiles(fixture.resolve('archive'))).toMatchObject(archiveHashes);
+    }
 
-test('a 0.3.1 data directory verifies before and after the upgrade, even with more span names than a block tracks', async () => {
-  const { program, remove } = unpackRelease('0.3.1');
-  onTestFinished(remove);
-  const cluster = await TestCluster.start({ nodes: 1, program });
-  onTestFinished(() => cluster.stop());
-  const [node, client] = [cluster.node('n1'), cluster.client('n1')];
-  const random = new SeededRandom(31);
-  const startMs = Date.now();
-  const workload = new OtlpWorkload({ seed: 31, batches: 10, spansPerBatch: 512, startMs });
-  const send = async (body: Uint8Array): Promise<void> =>
-    void (await eventually('an ack', async () => (await client.export(Buffer.from(body))).outcome === 'ok'));
-  for (let index = 0; index < 30; index += 1) await send(workload.body(index));
-  await send(createWideExport(random, startMs));
-  const verify = async (): Promise<void> => {
+    // The old pack stays until the index has been rebuilt from it.
+    let manifest = await deleteTraces(client, fixture.manifest, ['doomed-in-log', 'doomed-in-archive']);
+    await checkTraces(client.url, manifest.traces);
+    if (existsSync(fixture.resolve('proof'))) await expectOldProofs(fixture, client.url);
+    if (existsSync(fixture.resolve('backup'))) {
+      await expectSuccess(['backup', '--url', client.url, '--to', fixture.resolve('backup')]);
+      await expectSuccess(['backup', 'verify', fixture.resolve('backup')]);
+    }
+
+    expect(await packLog(node)).toMatchObject({ error: null });
+    await waitUntilIndexed(node);
+    await expectAnswers(client.url, manifest);
     expect(await node.stop()).toBe('exit code 0');
-    expect(await runCli(['verify', '--data', node.data])).toMatchObject({ code: 0, stderr: '' });
-  };
-  await verify();
+    await verifyData();
 
-  node.program = currentProgramPath;
-  await node.start();
-  await send(createWideExport(random, startMs));
-  await eventually(
-    'all spans are counted',
-    async () => (await countCalls(client, 'reports', startMs)) === 2 * nameCount,
-  );
-  await verify();
+    await expectSuccess(['reindex', '--data', node.data]);
+    await node.start();
+    await expectAnswers(client.url, manifest);
+    manifest = await deleteTraces(client, manifest, ['doomed-in-pack']);
+    await checkTraces(client.url, manifest.traces);
+    expect(await node.stop()).toBe('exit code 0');
+    rmSync(fixture.resolve('n1/ballast'), { force: true });
+    const keptKeyword = 'keyword-unpacked';
+    const keywords = [keptKeyword, ...listDeletedKeywords(manifest)];
+    expect(await findStoredKeywords(node.data, keywords)).toEqual([keptKeyword]);
+  });
 
-  // Version 0.3.1 must now reject the directory, because it may contain entries in a newer format.
-  await expect(promisify(execFile)(program, ['verify', '--data', node.data])).rejects.toThrow(
-    `(format level ${supportedFormatLevels.newest}): start Quorate ${firstReleaseByFormatLevel[supportedFormatLevels.newest]} or newer`,
+  // The releases before format level 2 had no backups.
+  test.for(nodeFixtures.filter((name) => !['0.2.0', '862e87b'].includes(name)))(
+    'restores the backup of %s, and takes over its archive',
+    async (name, { onTestFinished }) => {
+      const fixture = new DataFixture(name, onTestFinished);
+      rmSync(fixture.resolve('n1'), { recursive: true });
+      await expectSuccess(['restore', '--from', fixture.resolve('backup'), '--data', fixture.resolve('n1')]);
+
+      const client = (await fixture.start()).client('n1');
+      await waitForNewestFormatLevel(client.url);
+      const hasArchive = existsSync(fixture.resolve('archive'));
+      if (hasArchive) {
+        const plan = await expectSuccess(['archive', 'take-over', '--yes', '--url', client.url]);
+        expect(plan.includes('will be copied to a new name')).toBe(releasesWithoutFence.has(name));
+      }
+      const lostState = hasArchive ? 'archived' : 'expired';
+      const traces = fixture.manifest.traces.map((trace): ExpectedTrace =>
+        trace.label === 'after-backup' ? { ...trace, state: lostState } : trace,
+      );
+      let manifest: FixtureManifest = { ...fixture.manifest, traces };
+      await expectAnswers(client.url, manifest);
+      await expectRulesInForce(client, manifest);
+      await expectNewWrite(client);
+      manifest = await deleteTraces(client, manifest, doomedLabels);
+      await checkTraces(client.url, manifest.traces);
+      if (hasArchive) await waitUntilRemoved(fixture.resolve('archive'), ['keyword-doomed']);
+    },
   );
 });
 
-test('counts stay complete while a 0.3.1 cluster is upgraded under load and its format level is raised', async () => {
-  const { program, remove } = unpackRelease('0.3.1');
-  onTestFinished(remove);
-  const cluster = await TestCluster.start({ program });
-  onTestFinished(() => cluster.stop());
-  const random = new SeededRandom(32);
-  // The start time of the spans that `createSmallExport` creates.
-  const startMs = 1_750_000_000_000;
-  let [acked, sent, isDone] = [0, 0, false];
-  const writing = (async () => {
-    while (!isDone) {
-      sent += 1;
-      const { outcome } = await random.pick(cluster.clients).export(createSmallExport(random, { spans: 1 }).body);
-      if (outcome === 'ok') acked += 1;
-      await delay(30);
+describe.concurrent('a cluster that crashed with unequal logs', () => {
+  test.for(clusterFixtures)('keeps every acknowledged span of %s', async (name, { onTestFinished }) => {
+    const fixture = new DataFixture(name, onTestFinished);
+    const cluster = await fixture.start();
+    for (const { url } of cluster.clients) {
+      await waitForNewestFormatLevel(url);
+      const check = (): Promise<void> => checkTraces(url, fixture.manifest.traces);
+      // In `ap` mode, reads are stale, and n1 must first replicate its local log.
+      if (name.endsWith('-ap-cluster')) await vi.waitFor(check, { timeout: hangTimeoutMs, interval: 200 });
+      else await check();
     }
-  })();
-  const countsAllAcked = async (client: QuorateClient): Promise<boolean> => {
-    const before = acked;
-    const counted = await countCalls(client, 'small', startMs);
-    return counted !== undefined && counted >= before;
-  };
-  for (const node of cluster.nodes) {
-    await eventually('more acks', async () => acked > 50);
-    expect(await node.stop()).toBe('exit code 0');
-    node.program = currentProgramPath;
-    await node.start();
-    await eventually(`${node.id} counts all`, () => countsAllAcked(cluster.client(node.id)));
-  }
-  const isLevelRaised = async (): Promise<boolean> => {
-    const states = await Promise.all(cluster.clients.map((client) => client.fetchClusterView()));
-    return states.every(
-      (state) => (state as { formatLevel?: number } | undefined)?.formatLevel === supportedFormatLevels.newest,
-    );
-  };
-  for (let polls = 0; polls < 20 || !(await isLevelRaised()); polls += 1)
-    for (const client of cluster.clients)
-      expect(await countsAllAcked(client), `${client.id}, poll ${polls}`).toBe(true);
-  isDone = true;
-  await writing;
-  for (const client of cluster.clients) {
-    const counted = await countCalls(client, 'small', startMs);
-    expect(counted).toBeGreaterThanOrEqual(acked);
-    expect(counted).toBeLessThanOrEqual(sent);
-  }
+    await expectNewWrite(cluster.client('n3'));
+    for (const node of cluster.nodes) expect(await node.stop()).toBe('exit code 0');
+    for (const { data } of cluster.nodes) await expectSuccess(['verify', '--data', data]);
+  });
 });

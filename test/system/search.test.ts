@@ -1,14 +1,9 @@
-/**
- * Search on a cluster of real processes: exact pagination while the leader is killed, and blocks written by an earlier
- * version.
- */
+/** Search on a cluster of real processes: exact pagination while the leader is killed. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import { currentProgramPath } from '../../src/cli/dev/local-process.ts';
 import { TestCluster } from '../support/cluster.ts';
-import { OtlpWorkload, createSmallExport } from '../support/otlp-workload.ts';
+import { createSmallExport } from '../support/otlp-workload.ts';
 import { eventually, type QuorateClient, type SearchPage } from '../support/quorate-client.ts';
-import { unpackRelease } from '../support/release.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
 const readers = 5;
@@ -109,32 +104,6 @@ test('five paginating clients see no duplicate or missing traces while the leade
   await killing;
 });
 
-test('spans stored by 0.2.0 are searchable immediately, and are summarized in the background', async () => {
-  const { program: oldProgram, remove } = unpackRelease('0.2.0');
-  onTestFinished(remove);
-  const cluster = await TestCluster.start({ program: oldProgram });
-  onTestFinished(() => cluster.stop());
-  const workload = new OtlpWorkload({ seed: 5, batches: 20, spansPerBatch: 512, startMs: 1_750_000_000_000 });
-  const [first, ...others] = cluster.clients;
-  if (first === undefined) throw new Error('the cluster has no nodes');
-  for (let round = 0; round < 10; round += 1)
-    await Promise.all(Array.from({ length: 8 }, (_, offset) => first.export(workload.body(8 * round + offset))));
-  const random = new SeededRandom(9);
-  const { body, traceId } = createSmallExport(random, { spans: 2 });
-  expect((await first.export(body)).outcome).toBe('ok');
-
-  for (const node of cluster.nodes) await node.stop();
-  for (const node of cluster.nodes) node.program = currentProgramPath;
-  await Promise.all(cluster.nodes.map((node) => node.start()));
-  const initialResults = await searchAllPages(first, 'service:payment error');
-  expect(initialResults.length).toBeGreaterThan(20);
-  expect((await searchAllPages(first, 'service:small')).map(({ traceId: id }) => id)).toEqual([traceId]);
-  for (const client of [first, ...others]) {
-    await eventually('all blocks to be summarized', async () => (await fetchSummaryStart(client)) === null);
-    expect(await searchAllPages(client, 'service:payment error')).toEqual(initialResults);
-  }
-});
-
 async function searchAllPages(client: QuorateClient, q: string): Promise<SearchPage['traces'][number][]> {
   const traces: SearchPage['traces'][number][] = [];
   let after: string | null = null;
@@ -144,10 +113,4 @@ async function searchAllPages(client: QuorateClient, q: string): Promise<SearchP
     after = page.next;
   } while (after !== null);
   return traces;
-}
-
-/** Returns the time from which the node's blocks are summarized, or null if all are. */
-async function fetchSummaryStart(client: QuorateClient): Promise<number | null> {
-  const response = await fetch(`${client.url}/api/v1/services`);
-  return ((await response.json()) as { readonly summarisedFrom: number | null }).summarisedFrom;
 }

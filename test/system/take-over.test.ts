@@ -1,25 +1,19 @@
-/**
- * A restored or recovered cluster keeps its holds and deletions, and takes over the archive, even from Quorate 0.6.0
- * (docs/backup.md).
- */
-import { execFileSync } from 'node:child_process';
-import { globSync, readFileSync, renameSync, rmSync } from 'node:fs';
+/** A restored cluster keeps its holds and deletions, and takes over the archive (docs/backup.md). */
+import { globSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import type { LocalNode } from '../../src/cli/dev/local-node.ts';
 import type { OwnershipStatus } from '../../src/archive/archive.ts';
 import type { ArchiveStatus } from '../../src/archive/archive-status.ts';
 import { openObjectStore } from '../../src/archive/process/store-ownership.ts';
 import { readPublishedState } from '../../src/archive/process/published-state.ts';
 import { sha256Hex } from '../../src/platform/digest.ts';
-import { supportedFormatLevels } from '../../src/raft/format-level.ts';
-import { createCleanEnvironment, runCli } from '../cli/run-quorate.ts';
+import { runCli } from '../cli/run-quorate.ts';
 import type { TestCluster } from '../support/cluster.ts';
 import { startTestCluster, createTestDirectory, useProductionDeadlines } from '../support/fixtures.ts';
 import { sendLogs } from '../support/json-logs.ts';
 import { deriveTraceId } from '../support/json-spans.ts';
 import { eventually, type QuorateClient } from '../support/quorate-client.ts';
-import { unpackRelease } from '../support/release.ts';
 import { findStoredKeywords } from '../support/stored-bytes.ts';
 import { trimLog } from '../support/trim-log.ts';
 import { createKeywordExport } from '../support/keyword-export.ts';
@@ -36,12 +30,6 @@ async function quorate(...args: readonly string[]): Promise<string> {
   return stdout;
 }
 
-function unpackOldRelease(): string {
-  const { program, remove } = unpackRelease('0.6.0');
-  onTestFinished(remove);
-  return program;
-}
-
 /** The checksum of every file in the location, by path. */
 const snapshot = (location: string): Record<string, string> =>
   Object.fromEntries(
@@ -53,19 +41,17 @@ const snapshot = (location: string): Record<string, string> =>
 
 /** The first node of a cluster that archives to `location`. */
 class ArchivingNode {
-  readonly cluster: TestCluster;
   readonly node: LocalNode;
   readonly client: QuorateClient;
 
   constructor(cluster: TestCluster) {
-    this.cluster = cluster;
     this.node = cluster.node('n1');
     this.client = cluster.client('n1');
   }
 
-  static async start(location: string, options: { program?: string; nodes?: number } = {}): Promise<ArchivingNode> {
+  static async start(location: string): Promise<ArchivingNode> {
     const settings = { QUORATE_ARCHIVE: location, QUORATE_ARCHIVE_EVERY: '1s', QUORATE_ARCHIVE_PROOFS: 'true' };
-    return new ArchivingNode(await startTestCluster({ nodes: 1, settings, ...options }));
+    return new ArchivingNode(await startTestCluster({ nodes: 1, settings }));
   }
 
   /** Starts a cluster from the backup, and returns it with the output of `quorate restore`. */
@@ -242,88 +228,4 @@ test('a restored cluster only reads the archive until it takes over from a clust
   await restored.node.start();
   await restored.archive(9);
   expect(Object.keys(snapshot(location))).toContain('quorate-archive.json');
-});
-
-test('a take-over from a running 0.6.0 cluster renames the files, so that the old cluster cannot modify them', async () => {
-  const directory = createTestDirectory('take-over-old');
-  const [location, backup] = [join(directory, 'archive'), join(directory, 'backup')];
-  const previous = await ArchivingNode.start(location, { program: unpackOldRelease() });
-  await previous.send(1);
-  await previous.hold(1);
-  await previous.archive(2, 3);
-  await previous.archive(4);
-  await previous.trim();
-  await previous.run('backup', '--to', backup);
-  await previous.archive(5);
-
-  const rejected = await runCli(['restore', '--from', backup, '--data', join(directory, 'data')]);
-  expect(rejected).toMatchObject({ code: 1, stderr: expect.stringContaining('legal holds') as string });
-  const [restored, output] = await ArchivingNode.restore(location, '--from', backup, '--accept-loss');
-  expect(output).toMatch(/may be lost: .*legal holds/);
-  expect(await restored.run('archive', 'take-over', '--yes')).toContain('will be copied to a new name');
-  expect(await restored.filterReadable(1, 2, 3, 4, 5)).toEqual([1, 2, 3, 4, 5]);
-  await restored.waitUntilPublished(location);
-  await restored.node.stop();
-
-  const before = snapshot(location);
-  await previous.send(6);
-  // Unlike a deletion of one trace, a list of IDs is accepted without a lookup.
-  const list = { headers: { 'content-type': 'application/octet-stream' }, body: Buffer.from(toTraceId(2), 'hex') };
-  const deletion = await fetch(`${previous.client.url}/api/v1/deletions?spans=1`, { method: 'POST', ...list });
-  expect(deletion.status).toBe(200);
-  const isFenced = async (): Promise<boolean> =>
-    (await previous.status()).failure !== null && (await previous.run('deletions', '1')).includes('missing');
-  await eventually('the previous cluster can neither write nor rewrite', isFenced, polling);
-  expect(snapshot(location)).toEqual(before);
-
-  await restored.node.start();
-  await restored.delete(3);
-  await waitUntilPurged(location, 3);
-  expect(await restored.filterReadable(1, 2, 3, 4, 5)).toEqual([1, 2, 4, 5]);
-});
-
-test('a cluster that 0.6.0 recovered regains its archive and its holds', async () => {
-  const location = join(createTestDirectory('take-over-recovered'), 'archive');
-  const program = unpackOldRelease();
-  const previous = await ArchivingNode.start(location, { program, nodes: 3 });
-  await previous.send(1);
-  await previous.hold(1);
-  await previous.archive(2, 3);
-  await previous.archive(4);
-  const { nodes } = previous.cluster;
-  const { archivedTo } = await previous.status();
-  for (const node of nodes) await node.kill('SIGKILL');
-  await trimLog(previous.node.data, archivedTo);
-  const members = nodes.map(({ id, peer }) => `${id}=${peer}`).join();
-  execFileSync(program, ['recover', '--data', previous.node.data, '--cluster', members, '--yes'], {
-    env: createCleanEnvironment(),
-  });
-
-  const recovered = await ArchivingNode.start(location);
-  await recovered.node.stop();
-  rmSync(recovered.node.data, { recursive: true });
-  renameSync(previous.node.data, recovered.node.data);
-  const current = recovered.node.program;
-  recovered.node.program = program;
-  await recovered.node.start();
-  // `holdsBack` means that retention waits for the archive, so archiving has started.
-  await eventually('0.6.0 to start a new archive', async () => (await recovered.status()).holdsBack);
-  expect(await recovered.listHeldTraces()).toEqual([]);
-  await recovered.node.stop();
-  recovered.node.program = current;
-  await recovered.node.start();
-  await expect
-    .poll(() => recovered.client.fetchClusterView())
-    .toMatchObject({ formatLevel: supportedFormatLevels.newest });
-
-  await expect.poll(() => recovered.status()).toMatchObject({ awaitsTakeOver: true });
-  await recovered.send(5);
-  await recovered.hold(5);
-  const files = Object.keys(snapshot(location));
-  expect(await recovered.run('archive', 'take-over', '--in-place', '--yes')).not.toContain('No checksum');
-  expect(Object.keys(snapshot(location))).toEqual(expect.arrayContaining(files));
-  expect(await recovered.listHeldTraces()).toEqual([toTraceId(1), toTraceId(5)].toSorted());
-  await recovered.delete(2);
-  await waitUntilPurged(location, 2);
-  expect(await recovered.filterReadable(1, 2, 3, 4)).toEqual([1, 3, 4]);
 });

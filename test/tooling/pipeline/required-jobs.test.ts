@@ -13,7 +13,8 @@ it('requires the tests of the manual, Porcupine, a rolling upgrade and planted b
       'test/system/kernel-sync.test.ts',
       'test/system/modes.test.ts',
       'test/interop/linearizability.test.ts',
-      'test/system/rolling-upgrade.test.ts (reduced)',
+      'test/system/rolling-upgrade.test.ts',
+      'test/system/release-data.test.ts',
       'test/sim/plant-rotation.test.ts',
     ]),
   );

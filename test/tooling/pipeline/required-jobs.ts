@@ -6,6 +6,9 @@ import { listJobs, type Job } from './jobs.ts';
 
 const otherRequiredFiles = [
   'test/interop/linearizability.test.ts',
+  'test/system/release-data.test.ts',
+  'test/system/release-cases.test.ts',
+  'test/system/release-clients.test.ts',
   'test/system/rolling-upgrade.test.ts',
   'test/system/backup-upgrade.test.ts',
   'test/system/level-17-upgrade.test.ts',
