@@ -1,14 +1,13 @@
 /** Cluster status as reported by the node that served this page, polled every 2 s while the page is visible. */
 import { signal } from '@preact/signals';
-import type { ApiResponse, WithOptional } from '../src/api/v1/client-types.ts';
-import type { BackupStatus } from '../src/common/api-types.ts';
+import type { ApiResponse } from '../src/api/v1/client-types.ts';
 import { ApiError, getJson } from './api.ts';
 import { tokenVersion } from './token.ts';
 
 /** A member in the response of `GET /api/v1/cluster` (docs/http.md). */
-export type ClusterMember = WithOptional<
-  Omit<ApiResponse<'getClusterStatus'>['members'][number], 'replica' | 'peer' | 'modeEpoch' | 'askedMode'>,
-  'droppedLogRecords' | 'waiting'
+export type ClusterMember = Omit<
+  ApiResponse<'getClusterStatus'>['members'][number],
+  'replica' | 'peer' | 'modeEpoch' | 'askedMode'
 >;
 
 export interface ClusterInfo extends Pick<
@@ -30,13 +29,12 @@ export interface ClusterInfo extends Pick<
   | 'applicants'
   | 'unsettled'
   | 'clockAlarm'
+  | 'policy'
+  | 'disagreements'
+  | 'brokenLinks'
+  | 'backups'
 > {
   readonly members: readonly ClusterMember[];
-  /** Absent on older nodes. */
-  readonly policy?: ApiResponse<'getClusterStatus'>['policy'];
-  readonly disagreements?: ApiResponse<'getClusterStatus'>['disagreements'];
-  readonly brokenLinks?: ApiResponse<'getClusterStatus'>['brokenLinks'];
-  readonly backups?: readonly BackupStatus[];
 }
 
 const pollIntervalMs = 2_000;

@@ -19,8 +19,7 @@ export const firingRuleCount = signal(0);
 const pollIntervalMs = 15_000;
 /** A cell that does not respond must not delay the count of the others until the next poll. */
 const timeoutMs = 6_000;
-/** `no-such-path` comes from a node of version 1.0.0. */
-const permanentErrorCodes = ['no-such-path', 'forbidden', 'unauthenticated'];
+const permanentErrorCodes = ['forbidden', 'unauthenticated'];
 
 /** False if the node is unreachable or would reject the request, which the browser would log as an error. */
 const canPoll = (): boolean =>

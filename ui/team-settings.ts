@@ -18,7 +18,7 @@ export const logUrlTemplate = computed(() => settings.value.logs || (teamSetting
 
 async function refreshTeamSettings(): Promise<void> {
   const version = tokenVersion.peek();
-  // The settings are optional, and older nodes lack the route.
+  // The UI works without these settings.
   const response = await getJson<TeamSettings>('/api/v1/team-settings').catch(() => null);
   if (response !== null && version === tokenVersion.peek()) teamSettings.value = response;
 }

@@ -9,12 +9,12 @@ import { proxyPath } from './proxy-path.ts';
 import { currentLocation, formatUrl, withParameters } from './router.ts';
 import { tokenVersion } from './token.ts';
 
-/** Null until the node has responded, and on nodes that predate tenants. */
+/** Null until the node has responded. */
 export const tenantList = signal<TenantList | null>(null);
 
 const retryDelayMs = 5_000;
 /** Errors that are not retried. Any other error may be temporary. */
-const permanentErrorCodes = ['no-such-path', 'forbidden', 'unauthenticated'];
+const permanentErrorCodes = ['forbidden', 'unauthenticated'];
 
 /** Returns the URL of the current view in another tenant. Null selects the node's default for this user. */
 const buildTenantUrl = (tenant: string | null): string =>

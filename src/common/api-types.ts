@@ -348,7 +348,6 @@ export type DeletionGapReason =
   | 'expired'
   | 'backups'
   | 'backup-not-searched'
-  | 'old-version'
   | 'other-tenants'
   | 'unknown-tenant'
   | 'cell';

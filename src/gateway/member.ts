@@ -23,7 +23,7 @@ import { parseKnownFromMs, routingHeader, type RoutingHistory } from '../common/
 import type { Clock } from '../platform/clock.ts';
 import type { ConflictSetting } from '../common/safety-policy.ts';
 import type { ApiResponse } from '../api/v1/client-types.ts';
-import { routes } from '../api/v1/routes.ts';
+import { oldestSupportedVersion, versionCheckPath } from '../common/version.ts';
 import { CircuitBreaker } from './circuit-breaker.ts';
 
 /** The credentials and TLS settings for connecting to a member. */
@@ -91,9 +91,6 @@ export interface SocketResponse extends Omit<MemberResponse, 'body'> {
 }
 
 const statusPath = '/api/v1/cluster';
-const oldestSupportedVersion = '1.2.0';
-/** The oldest supported release is the first with this route. A node rejects an unknown path before it checks the role. */
-const versionCheckPath = `${routes.checkQuery.path}?q=(`;
 const upgradeAdvice = `upgrade all nodes to ${oldestSupportedVersion} or later before the gateway (see \`quorate docs upgrade\`)`;
 
 /**

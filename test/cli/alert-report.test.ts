@@ -3,9 +3,11 @@ import { expect, test } from 'vitest';
 import { renderAlertRules, renderBacktest } from '../../src/cli/output/alert-report.ts';
 
 const identity = { alert: 'A', tenant: 'default', kind: 'trace' } as const;
-/** The fields that release 1.0.0 returns. */
-const oldRule = {
+const coverage = { examined: 1_234, lastSeenAtMs: 1e12, unreadable: 0, late: 0, warnings: [] };
+const rule = {
   ...identity,
+  ...coverage,
+  overflowCount: 0,
   query: 'error',
   afterMs: 0,
   labels: {},
@@ -19,8 +21,14 @@ const oldRule = {
   hasOverflow: false,
   threshold: null,
 } as const;
-const oldBacktest = { ...identity, fired: 0, transitions: [], values: [], skipped: [], summary: '' };
-const coverage = { examined: 1_234, lastSeenAtMs: 1e12, unreadable: 0, late: 0, warnings: [] };
+const backtest = {
+  ...identity,
+  fired: 0,
+  transitions: [],
+  values: [],
+  skipped: [],
+  summary: 'Examined 1,234 triggers.',
+};
 const threshold = { condition: 'count > 5', windowMs: 60_000, forMs: 0, value: null, formattedValue: null };
 
 test.for([
@@ -33,7 +41,7 @@ test.for([
   [{ state: 'firing', lastSeenAtMs: null }, 'firing'],
   [{ state: 'waiting', lastSeenAtMs: null }, 'waiting'],
 ] as const)('a rule with %j has the state %s', ([fields, state]) => {
-  const [, row] = renderAlertRules({ rules: [{ ...oldRule, ...coverage, ...fields }] });
+  const [, row] = renderAlertRules({ rules: [{ ...rule, ...fields }], deliveryFailures: [] });
   expect(row?.split(/ {2,}/)[1]).toBe(state);
 });
 
@@ -44,8 +52,8 @@ test('the listing shows coverage, warnings, groups, the overflow and failed deli
   ] as const;
   const text = renderAlertRules({
     rules: [
-      { ...oldRule, ...coverage, hasOverflow: true, overflowCount: 201, warnings: ['Check it.'] },
-      { ...oldRule, kind: 'threshold', unreadable: 3, late: 4, threshold: { ...threshold, by: ['service'], groups } },
+      { ...rule, hasOverflow: true, overflowCount: 201, warnings: ['Check it.'] },
+      { ...rule, kind: 'threshold', unreadable: 3, late: 4, threshold: { ...threshold, by: ['service'], groups } },
     ],
     deliveryFailures: [{ target: '--alert-webhook', error: '413: too large', sinceMs: 0 }],
   }).join('\n');
@@ -55,16 +63,9 @@ test('the listing shows coverage, warnings, groups, the overflow and failed deli
 });
 
 test('a backtest shows its coverage, and the group and reason of each transition', () => {
-  const render = (fields: object): string =>
-    renderBacktest({ ...oldBacktest, ...coverage, ...fields }, String).join('\n');
+  const render = (fields: object): string => renderBacktest({ ...backtest, ...coverage, ...fields }, String).join('\n');
   expect(render({})).toContain('examined 1,234 triggers');
   expect(render({ examined: 0, lastSeenAtMs: null })).toContain('examined nothing');
   const transitions = [{ ...identity, timeMs: 0, state: 'resolved', reason: 'no-data', group: { model: 'opal' } }];
   expect(render({ transitions })).toMatch(/model=opal +resolved \(no data\)/);
-});
-
-test('the responses of release 1.0.0 are not mistaken for rules that examined nothing', () => {
-  const rules = [oldRule, { ...oldRule, threshold }];
-  const text = [...renderAlertRules({ rules }), ...renderBacktest(oldBacktest, String)].join('\n');
-  expect(text).not.toMatch(/no data|never|nothing|undefined/);
 });

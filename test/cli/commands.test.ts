@@ -11,6 +11,7 @@ import { encodeSpansAsExport } from '../otlp/bytes.ts';
 import { deepTest, sampleCases } from '../support/depth.ts';
 import { bytesField, fixed64Field } from '../support/protobuf-writer.ts';
 import { checkoutLauncher, runCli } from './run-quorate.ts';
+import { withVersion } from './mock-version.ts';
 
 const traceId = '4bf92f3577b34da6a3ce929d0e0e4736';
 
@@ -31,17 +32,19 @@ async function startMockNode(
 ): Promise<{ url: string; requests: IncomingMessage[]; bodies: string[] }> {
   const requests: IncomingMessage[] = [];
   const bodies: string[] = [];
-  server = createServer((request, response) => {
-    const {
-      status,
-      body,
-      headers = {},
-    } = responses[Math.min(requests.length, responses.length - 1)] ?? { status: 500, body: '' };
-    requests.push(request);
-    request.setEncoding('utf8').on('data', (text: string) => bodies.push(text));
-    response.writeHead(status, { 'content-type': 'application/json', ...headers });
-    response.end(typeof body === 'string' || body instanceof Uint8Array ? body : JSON.stringify(body));
-  });
+  server = createServer(
+    withVersion((request, response) => {
+      const {
+        status,
+        body,
+        headers = {},
+      } = responses[Math.min(requests.length, responses.length - 1)] ?? { status: 500, body: '' };
+      requests.push(request);
+      request.setEncoding('utf8').on('data', (text: string) => bodies.push(text));
+      response.writeHead(status, { 'content-type': 'application/json', ...headers });
+      response.end(typeof body === 'string' || body instanceof Uint8Array ? body : JSON.stringify(body));
+    }),
+  );
   await new Promise<void>((resolve) => server?.listen(0, '127.0.0.1', resolve));
   const address = server.address();
   const port = typeof address === 'object' && address !== null ? address.port : 0;
@@ -333,6 +336,13 @@ describe('quorate cluster status', () => {
     waiting: null,
     joint: false,
     applicants: [],
+    unsettled: [],
+    disagreements: [],
+    brokenLinks: [],
+    backups: [],
+    archive: null,
+    retention: { ageMs: null, bytes: null, trimmedTo: 0, trimmedToMs: null },
+    retentionPolicy: null,
   };
 
   deepTest('reports spans that are not replicated yet', async () => {
@@ -376,7 +386,7 @@ describe('quorate cluster status', () => {
       eventLoopDelayP99Ms: 12.4,
       lastHandOver: { from: 'n3', to: 'n1', why: 'slow disk', atMs: Date.UTC(2026, 10, 25, 10) },
     };
-    const members = [{ ...n1, version: '0.3.0' }, { ...n2, version: '0.2.0' }, n3];
+    const members = [{ ...n1, version: '2.0.0' }, { ...n2, version: '1.2.0' }, n3];
     const { url, requests } = await startMockNode({
       status: 200,
       body: { ...status, ...health, formatLevel: 1, members },
@@ -397,7 +407,7 @@ n1  http://h1:4318     4  1.3 ms  0.2 ms  1.5 GiB 4% low  12 ms        3       1
 n2  -                  -       -       -  -                   -        -       -
 n3  -                  -       -       -  -                   -        -       -
 
-versions: n1 0.3.0, n2 0.2.0
+versions: n1 2.0.0, n2 1.2.0
 
 last leadership transfer: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
 `);
@@ -432,31 +442,26 @@ last leadership transfer: n3 to n1, 2026-11-25T10:00:00.000Z (slow disk)
   deepTest('shows the retention, the expired range and clock alarms', async () => {
     const retention = { ageMs: 604_800_000, bytes: 50e9, trimmedTo: 0, trimmedToMs: null };
     const trimmed = { ...retention, trimmedTo: 70, trimmedToMs: Date.UTC(2026, 10, 25, 10) };
-    const otherNode = await startMockNode({ status: 200, body: { ...status, id: 'n2', retention, members: [] } });
-    const otherServer = server;
-    const members = [n1, { ...n2, http: otherNode.url }];
-    const renderStatus = async (body: object): Promise<string> => {
-      const { url } = await startMockNode({ status: 200, body: { ...status, members, ...body } });
+    const renderStatus = async (limits: object, fields: object = {}): Promise<string> => {
+      const body = {
+        ...status,
+        members: [n1],
+        retention: limits,
+        retentionPolicy: { ...limits, settings: [] },
+        ...fields,
+      };
+      const { url } = await startMockNode({ status: 200, body });
       const { stdout } = await runCli(['cluster', 'status', '--url', url]);
       server?.close();
       return stdout;
     };
     const expired = 'spans stored up to 2026-11-25T10:00:00.000Z have expired (log entry 70)';
-    expect(await renderStatus({ retention: trimmed })).toMatch(`\n\nretention: 7d, 50GB; ${expired}\n`);
-    expect(
-      await renderStatus({ retention: { ...trimmed, ageMs: null, bytes: null }, clockAlarm: 'its clock is wrong' }),
-    ).toMatch(
-      `\n\nretention: n1 unlimited; n2 7d, 50GB (the leader's value applies; set the same value on all nodes); ${expired}\n\n` +
-        'clock alarm on n1: its clock is wrong\n',
+    expect(await renderStatus(trimmed)).toMatch(`\n\nretention: 7d, 50GB; ${expired}\n`);
+    expect(await renderStatus({ ...trimmed, ageMs: null, bytes: null }, { clockAlarm: 'its clock is wrong' })).toMatch(
+      `\n\nretention: unlimited; ${expired}\n\nclock alarm on n1: its clock is wrong\n`,
     );
-    expect(await renderStatus({ members: [n1], retention })).toContain(
-      '\n\nretention: 7d, 50GB; nothing has expired\n',
-    );
-    const unlimited = { ageMs: null, bytes: null, trimmedTo: 0, trimmedToMs: null };
-    expect(await renderStatus({ members: [n1], retention: unlimited, clockAlarm: null })).not.toMatch(
-      /retention|alarm/,
-    );
-    server = otherServer;
+    expect(await renderStatus(retention)).toContain('\n\nretention: 7d, 50GB; nothing has expired\n');
+    expect(await renderStatus(status.retention, { clockAlarm: null })).not.toMatch(/retention|alarm/);
   });
 
   it("fetches each node's health from that node", async () => {

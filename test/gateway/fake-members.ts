@@ -5,7 +5,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { AddressInfo } from 'node:net';
 import { Cell } from '../../src/gateway/cell.ts';
 import { silentLogger as logger } from '../../src/common/logger.ts';
-import { version } from '../../src/common/version.ts';
+import { version, versionHeader } from '../../src/common/version.ts';
 import type { Clock } from '../../src/platform/clock.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
@@ -53,6 +53,8 @@ export class FakeMember {
         this.onProbe(request, response);
       } else if (request.url === '/api/v1/query-warnings?q=(') {
         response.writeHead(this.versionCheckStatus).end();
+      } else if (request.url === '/livez') {
+        response.writeHead(200, { [versionHeader]: version }).end();
       } else {
         this.requestCount += 1;
         this.onRequest(request, response);

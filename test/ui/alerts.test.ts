@@ -25,10 +25,10 @@ test('presents an incomplete backtest as a lower bound', () => {
   expect(describeBacktest({ kind: 'trace', fired: 2, skipped: ['timeout'] })).toContain('at least 2');
 });
 
-/** As version 1.0.0 lists it. */
 const rule = {
   ...{ alert: 'A', tenant: 'default', query: 'error', afterMs: 0, labels: {}, annotations: {}, threshold: null },
   ...{ state: 'ok', sinceMs: null, lagMs: 0, error: null, gapAtMs: null, openTraces: [], hasOverflow: false },
+  ...{ overflowCount: 0, examined: 1, lastSeenAtMs: 1, unreadable: 0, late: 0, warnings: [] },
 };
 
 test.each([
@@ -45,7 +45,9 @@ test.each([
 ])('if the second cell reports %j, the headline contains %j', async (status, headline) => {
   const page = createPage(
     ({ searchParams }) =>
-      searchParams.has('cell') ? status && { rules: [{ ...rule, ...status }] } : { rules: [rule] },
+      searchParams.has('cell')
+        ? status && { rules: [{ ...rule, ...status }], deliveryFailures: [] }
+        : { rules: [rule], deliveryFailures: [] },
     { 'quorate-skipped-cells': 'b' },
   );
   expect(await page.show(h(AlertsView, {}))).toContain(headline);
@@ -75,7 +77,7 @@ test("shows a rule's groups, coverage and warnings, and the reason for a failed 
 test('counts the overflow among the open traces, and lists them even if the search fails', async () => {
   const openTraces = [{ traceId: 'abc123', firedAtMs: 1 }];
   const rules = [{ ...rule, state: 'firing', openTraces, hasOverflow: true, overflowCount: 999 }];
-  const page = createPage(({ pathname }) => (pathname === '/api/v1/alerts' ? { rules } : null));
+  const page = createPage(({ pathname }) => (pathname === '/api/v1/alerts' ? { rules, deliveryFailures: [] } : null));
   expect(await page.show(h(AlertsView, {}))).toMatch(/1,000.*abc123.*could not be loaded/);
 });
 
@@ -87,8 +89,8 @@ test.each([
 ])("reads the history %j from the rule's own cell", async (history, expected) => {
   const page = createPage(
     ({ pathname, searchParams }) => {
-      if (searchParams.get('cell') !== 'b') return { rules: [] };
-      return pathname === '/api/v1/alerts' ? { rules: [rule] } : history;
+      if (searchParams.get('cell') !== 'b') return { rules: [], deliveryFailures: [] };
+      return pathname === '/api/v1/alerts' ? { rules: [rule], deliveryFailures: [] } : history;
     },
     { 'quorate-skipped-cells': 'b' },
   );

@@ -189,6 +189,8 @@ const createMember = (id: string, overrides: Partial<ClusterMember> = {}): Clust
   disk: null,
   syncP50Ms: null,
   acks: null,
+  waiting: null,
+  droppedLogRecords: 0,
   ...overrides,
 });
 
@@ -211,6 +213,10 @@ const createStatus = (overrides: Partial<ClusterInfo> = {}): ClusterInfo => ({
   applicants: [],
   unsettled: [],
   clockAlarm: null,
+  policy: null,
+  disagreements: [],
+  brokenLinks: [],
+  backups: [],
   ...overrides,
 });
 const down = { connected: false };

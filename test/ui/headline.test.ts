@@ -14,7 +14,7 @@ const createTraceAt = (ms: number, errors = 0): RankedTrace => ({
   services: [],
   rankNs: `${ms}000000`,
 });
-const lastPage = { searchedTo: null, next: null };
+const lastPage = { searchedTo: null, next: null, truncated: false };
 
 /** `spans` is the chart's count, and `search` holds the listed traces. */
 const createInput = (
@@ -43,7 +43,7 @@ const withResentSpans = (input: HeadlineInput): HeadlineInput => ({
   ...input,
   histogram: input.histogram && { ...input.histogram, counted: { atLeast: 2, atMost: 20 } },
 });
-const partialPage = { searchedTo: `${hourMs}000000`, next: 'page' };
+const partialPage = { searchedTo: `${hourMs}000000`, next: 'page', truncated: false };
 
 test.each([
   ['the chart counts root spans', createInput('', 2_388, { traces, trailer: partialPage }), '2,388 traces, 1 failed'],
@@ -87,7 +87,12 @@ test.each([
   ['nothing matches', createInput('trace>700ms', 0, { traces: [], trailer: lastPage }), 'No traces'],
   [
     'nothing has matched yet, but more pages follow',
-    createInput('a=b', 0, { traces: [], trailer: { searchedTo: `${2 * hourMs}000000`, next: 'page' } }, {}),
+    createInput(
+      'a=b',
+      0,
+      { traces: [], trailer: { searchedTo: `${2 * hourMs}000000`, next: 'page', truncated: false } },
+      {},
+    ),
     'No traces found so far',
   ],
   [
@@ -115,7 +120,7 @@ test.each([
   [{ isComplete: false }, /^At least 312 traces/],
   [{ count: 1 }, /^At least 2 traces/],
 ])('uses the distinct count %j if the list has more pages', (changes, expected) => {
-  const input = createInput('error', 900, { traces, trailer: { searchedTo: null, next: 'more' } });
+  const input = createInput('error', 900, { traces, trailer: { searchedTo: null, next: 'more', truncated: false } });
   const traceCount = { count: 312, isComplete: true, isApproximate: false, expiredToMs: 0, ...changes };
   expect(buildTraceHeadline({ ...input, traceCount })).toMatch(expected);
 });

@@ -35,7 +35,15 @@ test.each([
   [{ hasExpired: true }, false],
 ] as const)('with an empty map and %j, claims that there were no spans: %s', async (coverage, isComplete) => {
   const page = createPage(() => null);
-  const map = { nodes: [], edges: [], periodSeconds: 60, periodLabel: 'today', ...coverage };
+  const map = {
+    nodes: [],
+    edges: [],
+    sample: { spans: 0, of: 0 },
+    firstMs: null,
+    periodSeconds: 60,
+    periodLabel: 'today',
+    ...coverage,
+  };
   const describeMap = (center: string | null) => page.show(h(MapHeadline, { map, subgraph: { ...map, center } }));
   expect((await describeMap(null)) === 'No services today').toBe(isComplete);
   expect((await page.show(h(NoSpans, { coverage }))).includes('No spans')).toBe(isComplete);
@@ -62,7 +70,7 @@ test('the story view keeps the warning about an incomplete page after the next p
 });
 
 test('the map and the list of dependencies state the size of a sample', async () => {
-  const map = { nodes: [], edges: [], sample: { spans: 6, of: 256 } };
+  const map = { nodes: [], edges: [], sample: { spans: 6, of: 256 }, firstMs: null };
   const neighbors = await createPage(() => null).show(
     h(Neighbors, { name: 'cart', map, isCalled: true, isCalling: true }),
   );
@@ -98,7 +106,7 @@ test.each([
 ])('hatches the heatmap as needed for %s', (_, counts, list, expiredToMs, expectedMs) => {
   const steps = { fromMs: 10, stepMs: 100, counts: [0], errors: [0], durations: [], errorDurations: [] };
   const criteria = { q: '', from: null, to: null, over: null, upTo: null, order: 'newest', columns: '' } as const;
-  const search = { criteria, traces: [], trailer: { searchedTo: '50000000', next: 'more', ...list } };
+  const search = { criteria, traces: [], trailer: { searchedTo: '50000000', next: 'more', truncated: false, ...list } };
   const coverage = getChartCoverage(
     { ...steps, counted: 'all', searchedTo: null, ...counts },
     search,

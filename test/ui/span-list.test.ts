@@ -43,7 +43,7 @@ test('omits a span while the next page could still have spans that sort before i
 });
 
 test('states in the footer whether all matching spans are listed', () => {
-  const page = { searchedTo: null, next: null };
+  const page = { searchedTo: null, next: null, truncated: false };
   const search = { criteria: { ...baseQuery, order: 'newest' }, trailer: page, isLoading: false, error: null } as const;
   const getFooter = (traces: readonly RankedTrace[], end: object = {}): string =>
     describeSearchCoverage(

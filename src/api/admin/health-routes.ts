@@ -8,6 +8,7 @@
  */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
+import { version, versionHeader } from '../../common/version.ts';
 import type { ApiOptions } from '../api-options.ts';
 import { publicRoute } from '../auth/authorizer.ts';
 
@@ -35,7 +36,8 @@ export async function healthRoutes(server: FastifyInstance, options: ApiOptions)
 }
 
 export function serveHealthProbes(server: FastifyInstance, getReadiness: () => Readiness): void {
-  const handleLiveness = async () => ({ alive: true });
+  const handleLiveness = async (_request: FastifyRequest, reply: FastifyReply) =>
+    reply.header(versionHeader, version).send({ alive: true });
   const handleReadiness = async (_request: FastifyRequest, reply: FastifyReply) => {
     const state = getReadiness();
     return reply.code(state.ready ? 200 : 503).send(state);

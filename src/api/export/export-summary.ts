@@ -29,7 +29,7 @@ export class ExportSummary {
     for (const note of notes) this.#noteCounts.set(note, (this.#noteCounts.get(note) ?? 0) + 1);
   }
 
-  get result(): ExportResult & { readonly scope: ReportScope } {
+  get result(): ExportResult {
     const { gaps } = this;
     const counted = Array.from(this.#noteCounts, ([note, count]) => `${note} (${pluralize(count, 'cell')}).`);
     return {

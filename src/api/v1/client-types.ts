@@ -23,6 +23,3 @@ export type ApiResponse<Operation extends keyof typeof routes, Format extends 'j
   (typeof routes)[Operation]['response'] extends Record<Format, infer Name extends SchemaName>
     ? Parsed<z.output<(typeof schemas)[Name]>>
     : never;
-
-/** Makes fields optional, because older releases omit them. */
-export type WithOptional<Body, Name extends keyof Body> = Omit<Body, Name> & Partial<Pick<Body, Name>>;

@@ -10,7 +10,6 @@ import { toArchiveState } from '../../store/log/archive-record.ts';
 import { type DeletionList, mergeDeletionLists } from '../../store/log/deletion-list.ts';
 import { decodeJournal, mergeJournals } from '../../store/log/journal-chain.ts';
 import { groupCompleteDeletions } from '../../store/log/tombstone-record.ts';
-import { fetchClusterStatus } from '../client/cluster-api.ts';
 import { CommandError, printWarning } from '../command.ts';
 import { formatGapError, listLossyGaps, recordUnknownGaps } from '../../backup/backup-gaps.ts';
 import { pruneBackup } from '../../backup/backup-prune.ts';
@@ -55,8 +54,6 @@ export class BackupRun {
   isCopied = false;
   /** Whether a manifest with log files is known to exist. */
   hasFiles = false;
-  /** Whether the cluster has an archive, but the node is too old to provide its journal. */
-  isJournalMissing = false;
   readonly #backup: BackupWriter;
   readonly #options: BackupRunOptions;
   readonly #deletionFetcher: DeletionFetcher;
@@ -79,7 +76,7 @@ export class BackupRun {
     });
   }
 
-  /** The number of deletions whose traces may remain in the backup, or null if the node provided no list. */
+  /** The number of deletions whose traces may remain in the backup, or null until the node has provided its list. */
   get pendingDeletions(): number | null {
     const { completedParts } = this.#backup.state;
     return this.#deletions && groupCompleteDeletions(this.#deletions.parts.slice(completedParts)).length;
@@ -87,7 +84,7 @@ export class BackupRun {
 
   async run(): Promise<void> {
     const [backup, { url, mustExist = false, acceptLoss = false }] = [this.#backup, this.#options];
-    // On earlier releases, `GET /api/v1/log` has no read barrier, so this linearizable read serves as one.
+    // This read also reveals whether the node can serve the log with a read barrier.
     const { list, isCurrent } = await this.#deletionFetcher.fetch(url, 'the backup may lack recent spans');
     [this.#clusterDeletions, this.#deletions, this.isCurrent] = [list, list, isCurrent];
     await backup.update(async () => {
@@ -126,7 +123,7 @@ export class BackupRun {
     await this.#copyDeletions();
     await this.#copyJournal();
     const { end } = this.#backup.state;
-    if (this.isCurrent && !this.isJournalMissing) this.#backup.change({ listsThrough: end?.index ?? 0 });
+    if (this.isCurrent) this.#backup.change({ listsThrough: end?.index ?? 0 });
   }
 
   async #copyDeletions(): Promise<void> {
@@ -146,8 +143,7 @@ export class BackupRun {
   async #copyJournal(): Promise<void> {
     const { url } = this.#options;
     const bytes = await fetchArchiveJournal(url, this.isCurrent);
-    this.isJournalMissing = bytes === null && (await fetchClusterStatus(url)).archive != null;
-    const entries = bytes === null ? [] : decodeJournal(bytes, `the archive journal from ${url}`);
+    const entries = decodeJournal(bytes, `the archive journal from ${url}`);
     const [newestEntry] = entries.toSorted((a, b) => b.index - a.index);
     const archive = newestEntry && toArchiveState(newestEntry);
     this.#archivedThrough = archive?.holdsBack === true ? archive.to : Number.POSITIVE_INFINITY;
@@ -200,7 +196,7 @@ export class BackupRun {
 
   async #prune(): Promise<void> {
     const [backup, { url, keepMs, prunesUnexpired = false }] = [this.#backup, this.#options];
-    if (keepMs === null || !this.isCurrent || this.isJournalMissing) return;
+    if (keepMs === null || !this.isCurrent) return;
     const result = await pruneBackup(backup, {
       // One wrong clock, here or on the node, must not empty the backup.
       nowMs: Math.min(Date.now(), this.#deletions?.atMs ?? Infinity),

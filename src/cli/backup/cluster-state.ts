@@ -22,20 +22,13 @@ import { readLogStream } from '../../store/log/log-stream.ts';
 import { fetchJson, fetchResponse, hasErrorCode, reportSkippedCells } from '../client/fetch-json.ts';
 import { fetchLinearizableOrStale } from '../client/linearizable-read.ts';
 import { LogDownload } from '../client/log-download.ts';
-import { downloadDeletionsAfter } from '../client/read-barrier.ts';
 import { CommandError, printWarning } from '../command.ts';
 import { writeFileAtomically } from '../files.ts';
 
 const download = (url: string, path: string) => fetchResponse(url, path, { accept: 'application/octet-stream' });
 
-function ignoreUnknownRoute(error: unknown): null {
-  if (hasErrorCode(error, 'no-such-path')) return null;
-  throw error;
-}
-
 export interface FetchedDeletions {
-  /** Null if the node's version does not support deletion. */
-  readonly list: DeletionList | null;
+  readonly list: DeletionList;
   /** False if the node could not confirm that it is up to date, or a gateway skipped cells. */
   readonly isCurrent: boolean;
 }
@@ -46,43 +39,35 @@ export class DeletionFetcher {
 
   /** Returns the whole list. `consequence` appears in the warning if the node cannot confirm that it is up to date. */
   async fetch(url: string, consequence: string): Promise<FetchedDeletions> {
-    const [stalePath, lastPart] = ['/api/v1/deletions/traces', this.#parts.at(-1)];
-    const cursor = lastPart === undefined ? null : formatDeletionCursor(lastPart);
-    const request = async (path: string) => ({
-      ...(await downloadDeletionsAfter(url, path, cursor)),
-      isStale: path === stalePath,
-    });
-    const response = await fetchLinearizableOrStale(stalePath, request, consequence).catch(ignoreUnknownRoute);
-    if (response === null) return { list: null, isCurrent: true };
-    const isCurrent = reportSkippedCells(response.headers).length === 0 && !response.isStale;
+    const lastPart = this.#parts.at(-1);
+    const request = async (path: string, isLinearizable: boolean) => {
+      // The response has the whole list if the node does not know the cursor.
+      const cursor =
+        lastPart === undefined ? '' : `${isLinearizable ? '&' : '?'}after=${formatDeletionCursor(lastPart)}`;
+      return { ...(await download(url, path + cursor)), isLinearizable };
+    };
+    const response = await fetchLinearizableOrStale('/api/v1/deletions/traces', request, consequence);
+    const isCurrent = reportSkippedCells(response.headers).length === 0 && response.isLinearizable;
     const { isIncrement, parts, ...header } = decodeDeletionUpdate(response.body, `the list of deletions from ${url}`);
     this.#parts = isIncrement === true ? this.#parts.concat(parts) : parts;
     return { list: { ...header, parts: this.#parts }, isCurrent };
   }
 }
 
-/** Returns no bytes if there is no archive, and null if the node is too old to provide the journal. */
-export const fetchArchiveJournal = (url: string, isLinearizable: boolean): Promise<Uint8Array | null> =>
-  download(url, `/api/v1/cluster/archive/journal${isLinearizable ? '?consistency=linearizable' : ''}`).then(
-    ({ body }) => body,
-    ignoreUnknownRoute,
-  );
+/** Returns no bytes if there is no archive. */
+export const fetchArchiveJournal = async (url: string, isLinearizable: boolean): Promise<Uint8Array> =>
+  (await download(url, `/api/v1/cluster/archive/journal${isLinearizable ? '?consistency=linearizable' : ''}`)).body;
 
-/** Returns null if the node is too old to provide them. A large index takes a while to compute them. */
+/** A large index takes a while to compute them. */
 export async function fetchExpiryMarkers(
   url: string,
-): Promise<{ readonly through: LogIndex; readonly bytes: Uint8Array } | null> {
+): Promise<{ readonly through: LogIndex; readonly bytes: Uint8Array }> {
   const options = { accept: 'application/octet-stream', idleTimeoutMs: 2 * minuteMs };
-  const response = await fetchResponse(url, '/api/v1/log/markers', options).catch(ignoreUnknownRoute);
-  return (
-    response && {
-      through: decodeMarkerSnapshot(response.body, `the markers from ${url}`).through,
-      bytes: response.body,
-    }
-  );
+  const { body } = await fetchResponse(url, '/api/v1/log/markers', options);
+  return { through: decodeMarkerSnapshot(body, `the markers from ${url}`).through, bytes: body };
 }
 
-/** Returns the base of the node's log. Every release starts a download with it, and a token needs no further role. */
+/** Returns the base of the node's log. Every download starts with it, so a token needs no further role. */
 export async function fetchLogBase(url: string): Promise<BaseRecord> {
   const { chunks } = new LogDownload(url, null);
   try {
@@ -94,13 +79,11 @@ export async function fetchLogBase(url: string): Promise<BaseRecord> {
 
 const backupsPath = '/api/v1/backups';
 
-/** Does nothing if the node is too old to keep track of backups. */
 export async function reportBackup(
   url: string,
   report: BackupReport & { readonly hasNewData: boolean },
 ): Promise<void> {
   await fetchJson(url, backupsPath, { body: report }).catch((error: unknown) => {
-    if (hasErrorCode(error, 'no-such-path')) return;
     const message = `failed to report this backup to the cluster, so deletions may not account for it: ${toError(error).message}`;
     // A job that backs up to a new directory every night must keep working.
     if (hasErrorCode(error, 'too-large')) printWarning(message);
@@ -120,8 +103,6 @@ export const forgetBackup = (
 /** Implements `quorate deletions --export`. */
 export async function exportDeletions(url: string, path: string): Promise<void> {
   const { list } = await new DeletionFetcher().fetch(url, 'the file may lack recent deletions');
-  if (list === null)
-    throw new CommandError(`the node at ${url} runs a version that does not support deletion: upgrade it`);
   await writeFileAtomically(path, encodeDeletions(list)).catch((error: unknown) => {
     throw new CommandError(`failed to write the --export file ${path}: ${toError(error).message}`);
   });

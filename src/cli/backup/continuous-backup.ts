@@ -72,7 +72,7 @@ export async function backUpContinuously(
         warnedAtMs = performance.now();
         log.warn({ keepMs: options.keepMs }, keepOverriddenMessage);
       }
-      if (!run.isCurrent || run.isJournalMissing)
+      if (!run.isCurrent)
         throw new CommandError(
           'the backup may lack spans, deletions or holds: set --url to an up-to-date node that can reach a majority',
         );

@@ -32,7 +32,7 @@ export class DivergedLogError extends BackupGapError {}
 export interface LogCopierOptions {
   readonly url: string;
   readonly onProgress: (text: string) => void;
-  /** Whether the node can confirm that it is up to date, and its cluster, which older versions do not report. */
+  /** Whether the node can confirm that it is up to date, and its cluster. */
   readonly getNode: () => { readonly isCurrent: boolean; readonly clusterId: string | null };
   /** Called after each download, before it is committed. */
   readonly copyLists: () => Promise<void>;

@@ -6,30 +6,13 @@ import type { MemberStatus } from '../../replication/membership/status.ts';
 import { CommandError } from '../command.ts';
 import { fetchResponse, parseJsonBody } from './fetch-json.ts';
 
-/**
- * The fields of the response that commands use. Null means that the node does not know the value. Older nodes omit the
- * optional fields, and the newer fields of a member.
- */
-export interface ClusterStatus
-  extends Pick<Body, RaftField | NodeField>, Partial<Pick<Body, HealthField | FeatureField>> {
+/** Null means that the node does not know the value. */
+export interface ClusterStatus extends Omit<ApiResponse<'getClusterStatus'>, 'members' | 'retention' | 'archive'> {
   // The schema is checked against these types, which add the branded IDs and indexes.
   readonly members: readonly MemberStatus[];
-  readonly retention?: RetentionStatus;
-  readonly archive?: ArchiveStatus | null;
+  readonly retention: RetentionStatus;
+  readonly archive: ArchiveStatus | null;
 }
-
-type Body = ApiResponse<'getClusterStatus'>;
-type RaftField = 'leader' | 'term' | 'commitIndex' | 'appliedIndex' | 'joint' | 'applicants';
-type NodeField = 'id' | 'clusterId' | 'mode' | 'modeEpoch' | 'formatLevel' | 'waiting';
-type HealthField =
-  | 'disk'
-  | 'logWrites'
-  | 'queues'
-  | 'eventLoopDelayP99Ms'
-  | 'lastHandOver'
-  | 'clockAlarm'
-  | 'brokenLinks';
-type FeatureField = 'unsettled' | 'backups' | 'packing' | 'alertRules' | 'policy' | 'retentionPolicy' | 'disagreements';
 
 /** A gateway returns the status of its first cell, and names the others in the headers. Throws CommandError. */
 export async function fetchClusterResponse(

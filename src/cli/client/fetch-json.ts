@@ -7,6 +7,7 @@ import { ndjsonContentType, readJsonLines } from '../../common/query-stream.ts';
 import { describeCertificateError } from '../../platform/certificates.ts';
 import { getAuthHeaders } from './credentials.ts';
 import { fetchPreservingMethod } from './redirects.ts';
+import { checkServerVersion, type ProbeResponse } from './server-version.ts';
 import { CommandError, isOperatorError } from '../command.ts';
 import { sanitizeForTerminal } from '../output/terminal-text.ts';
 
@@ -112,6 +113,8 @@ export async function openResponse(url: string, path: string, options: FetchOpti
     ...(body === undefined ? {} : { body: isBytes ? new Uint8Array(body) : JSON.stringify(body) }),
     signal,
   };
+  // A health check must work while an old node is being upgraded, and `/readyz` has never changed.
+  if (path !== '/readyz') await assertServerIsSupported(url, signal, idleTimeoutMs);
   const response = await fetchPreservingMethod(url + path, request).catch((error: unknown) => {
     throw error instanceof CommandError ? error : createConnectionError(url, error, idleTimeoutMs);
   });
@@ -122,6 +125,25 @@ export async function openResponse(url: string, path: string, options: FetchOpti
   if (response.status === 200) return response;
   const notFoundText = typeof notFoundMessage === 'function' ? notFoundMessage(response.headers) : notFoundMessage;
   throw createResponseError(url, path, response, decodeUtf8(await readBody(url, response)), notFoundText);
+}
+
+const supportedUrls = new Set<string>();
+
+/** Checks each server once. Throws CommandError, in which case the caller's request has had no effect. */
+export async function assertServerIsSupported(url: string, signal: AbortSignal, timeoutMs: number): Promise<void> {
+  if (supportedUrls.has(url)) return;
+  // A proxy in front of the server may require the credentials.
+  const headers = await getAuthHeaders(url);
+  const get = async (path: string): Promise<ProbeResponse> => {
+    try {
+      const response = await fetch(url + path, { headers, signal });
+      return { status: response.status, headers: response.headers, body: await response.bytes() };
+    } catch (cause) {
+      const error = createConnectionError(url, cause, timeoutMs);
+      throw error instanceof ConnectionError ? new ConnectionError(error.message, 'connect') : error;
+    }
+  };
+  if (await checkServerVersion(url, get)) supportedUrls.add(url);
 }
 
 const reportedCells = new Set<string>();

@@ -7,14 +7,14 @@ import { hasErrorCode } from './fetch-json.ts';
  */
 export async function fetchLinearizableOrStale<Result>(
   path: string,
-  request: (path: string) => Promise<Result>,
+  request: (path: string, isLinearizable: boolean) => Promise<Result>,
   consequence: string,
 ): Promise<Result> {
   try {
-    return await request(`${path}?consistency=linearizable`);
+    return await request(`${path}?consistency=linearizable`, true);
   } catch (error) {
     if (!hasErrorCode(error, 'unavailable', 'not-ready')) throw error;
-    const result = await request(path);
+    const result = await request(path, false);
     process.stderr.write(
       `The node could not confirm that it is up to date, so ${consequence}. Retry, or use --url to select another node.\n`,
     );

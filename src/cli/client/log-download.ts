@@ -1,7 +1,6 @@
 /** Streams a node's committed log entries as a log segment (src/store/log/log-stream.ts). */
-import { toError } from '../../common/errors.ts';
 import { supportedFormatLevels } from '../../raft/format-level.ts';
-import { fetchChunks, hasErrorCode } from './fetch-json.ts';
+import { fetchChunks, reportSkippedCells } from './fetch-json.ts';
 
 export class LogDownload {
   readonly chunks: AsyncGenerator<Uint8Array, void, undefined>;
@@ -16,22 +15,10 @@ export class LogDownload {
       ...(isLinearizable && { consistency: 'linearizable' }),
       formatLevel: String(supportedFormatLevels.newest),
     });
-    this.chunks = this.#download(url, query);
-  }
-
-  async *#download(url: string, query: URLSearchParams): AsyncGenerator<Uint8Array, void, undefined> {
-    const request = () =>
-      fetchChunks(url, `/api/v1/log?${query.toString()}`, 'application/octet-stream', (headers) => {
-        this.commitIndex = Number(headers.get('quorate-commit-index'));
-        this.mode = headers.get('quorate-mode') ?? '';
-      });
-    try {
-      yield* request();
-    } catch (error) {
-      // Releases before 0.7.0 reject unknown parameters.
-      if (!hasErrorCode(error, 'bad-request') || !toError(error).message.includes('"formatLevel"')) throw error;
-      query.delete('formatLevel');
-      yield* request();
-    }
+    this.chunks = fetchChunks(url, `/api/v1/log?${query.toString()}`, 'application/octet-stream', (headers) => {
+      reportSkippedCells(headers);
+      this.commitIndex = Number(headers.get('quorate-commit-index'));
+      this.mode = headers.get('quorate-mode') ?? '';
+    });
   }
 }

@@ -4,14 +4,21 @@ import type { Signal } from '../../otlp/constants.ts';
 import { decodeExportResponse, decodeRpcStatus, getContentType } from '../../otlp/responses.ts';
 import { CommandError } from '../command.ts';
 import { getAuthHeaders } from './credentials.ts';
-import { type BufferedResponse, createConnectionError, createNotANodeError } from './fetch-json.ts';
+import {
+  assertServerIsSupported,
+  type BufferedResponse,
+  createConnectionError,
+  createNotANodeError,
+} from './fetch-json.ts';
 import { fetchPreservingMethod } from './redirects.ts';
+import { UnsupportedServerError } from './server-version.ts';
 
 const timeoutMs = 30_000;
 
 /**
  * Returns the response, whatever its status, or an error if the connection fails, so that the caller can retry. Throws
- * CommandError for a redirect that would drop the request's body, and for a 200 that is not an acknowledgment.
+ * CommandError for an unsupported server, a redirect that would drop the request's body, and a 200 that is not an
+ * acknowledgment.
  */
 export async function postExport(
   url: string,
@@ -20,11 +27,18 @@ export async function postExport(
   extraHeaders: Readonly<Record<string, string>> = {},
 ): Promise<(BufferedResponse & { readonly status: number }) | CommandError> {
   const type = getContentType('protobuf');
+  const headers = { ...(await getAuthHeaders(url)), ...extraHeaders, [strictTenantsHeader]: '1', 'content-type': type };
+  const timeout = AbortSignal.timeout(timeoutMs);
+  const connectionError = await assertServerIsSupported(url, timeout, timeoutMs).catch((error: unknown) => {
+    if (error instanceof CommandError && !(error instanceof UnsupportedServerError)) return error;
+    throw error;
+  });
+  if (connectionError !== undefined) return connectionError;
   const result = await fetchPreservingMethod(`${url}/v1/${signal}`, {
     method: 'POST',
-    headers: { ...(await getAuthHeaders(url)), ...extraHeaders, [strictTenantsHeader]: '1', 'content-type': type },
+    headers,
     body: Buffer.from(request),
-    signal: AbortSignal.timeout(timeoutMs),
+    signal: timeout,
   })
     .then(async (response) => ({ status: response.status, headers: response.headers, body: await response.bytes() }))
     .catch((error: unknown) => {
@@ -53,7 +67,7 @@ export function readRejection(
   if (status === 404 && signal === 'logs')
     return {
       count,
-      reason: 'the cluster does not accept log records: upgrade it, or start its nodes without --logs off',
+      reason: 'the cluster does not accept log records: start its nodes without --logs off',
     };
   if (status !== 200) return null;
   if (signal === 'logs' && !headers.has('quorate-mode'))

@@ -33,8 +33,6 @@ export async function fetchSelectedTenants(url: string): Promise<readonly string
     return ((await fetchJson(url, '/api/v1/tenants')) as TenantList).selected;
   } catch (error) {
     if (hasErrorCode(error, 'forbidden', 'unauthenticated')) return null;
-    // Nodes older than 0.10.0 have no tenants.
-    if (hasErrorCode(error, 'no-such-path')) return [defaultTenant];
     throw error;
   }
 }

@@ -5,7 +5,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { createLinePrettifier } from '../log.ts';
 import { CommandError } from '../command.ts';
-import { shouldUseColor } from '../output/terminal-text.ts';
+import { createColorizer, shouldUseColor } from '../output/terminal-text.ts';
 import { waitForSignal } from '../shutdown.ts';
 import { getManualPagePath } from '../../common/program-files.ts';
 import { DiskError } from '../../platform/disk-error.ts';
@@ -18,14 +18,16 @@ import { formatLostQuorumInstructions, getKillLeaderCommand, formatNodeTable } f
 const restartDelaySeconds = 10;
 
 const useColor = shouldUseColor(process.stdout);
+const colorize = createColorizer(useColor);
+const nodeColors = ['red', 'green', 'yellow', 'blue', 'magenta', 'cyan'] as const;
 const prettify = createLinePrettifier(useColor);
 
 /** Prints `n1 | line`, in a different color for each node. */
 export function printLine(id: string, line: string): void {
   // Nodes log audit records at every level, and the web UI's requests would flood the terminal with them.
   if (process.env['QUORATE_LOG_LEVEL'] === undefined && line.includes('"audit":')) return;
-  const colorCode = 31 + ((Number(id.slice(1)) || 0) % 6);
-  process.stdout.write(`${useColor ? `\u001B[${colorCode}m${id} |\u001B[0m` : `${id} |`} ${prettify(line)}\n`);
+  const color = nodeColors[Number(id.slice(1)) % nodeColors.length] ?? 'red';
+  process.stdout.write(`${colorize(color, `${id} |`)} ${prettify(line)}\n`);
 }
 
 function reportUnexpectedExit(node: LocalNode, exitStatus: string): void {

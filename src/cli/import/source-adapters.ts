@@ -1,15 +1,15 @@
 /** Adapters that search and read the traces of a running Jaeger, Tempo, Zipkin or Quorate. */
 import { z } from 'zod';
 import { parseGapFields, parseGapHeaders } from '../../common/gap-encoding.ts';
-import { defaultTenant, type TenantList } from '../../common/tenants.ts';
+import { defaultTenant } from '../../common/tenants.ts';
+import { checkServerVersion } from '../client/server-version.ts';
 import { CommandError } from '../command.ts';
 import { placeholderKey } from '../../otlp/logs/placeholder.ts';
 import { storedRecordsHeader } from '../../otlp/logs/stored-record.ts';
-import { minFormatLevelForLogRecords, minFormatLevelForRepeatNumbers } from '../../raft/format-level.ts';
 import { makeTag, WireError, WireReader, wireTypes } from '../../otlp/wire.ts';
 import type { InputRecord } from './read-records.ts';
 import { JsonSplitter } from './split-json.ts';
-import { RequestRejectedError, tryParseJson, type SourceClient } from './source-client.ts';
+import { tryParseJson, type SourceClient } from './source-client.ts';
 import { tryWalkExport } from './to-otlp.ts';
 import { isPermanentGap, selectGaps } from '../../common/gaps.ts';
 
@@ -52,6 +52,11 @@ const quoratePageSchema = z.object({
   next: z.string().nullable(),
   gaps: z.array(z.string()).default([]),
 });
+const tenantListSchema = z.object({
+  tenants: z.array(z.string()),
+  canSelectAny: z.boolean(),
+  selected: z.array(z.string()),
+});
 /** Tempo omits empty fields, so only a strict schema distinguishes an empty result from a proxy's JSON error. */
 const tempoResultSchema = z.union([
   z.object({ traces: z.array(z.object({ traceID: z.string() })) }),
@@ -86,6 +91,7 @@ async function probeQuorate(client: SourceClient, onGap: GapListener): Promise<S
   const { body, headers } = await client.request('/api/v1/cluster');
   const fileCount = countArchivedFiles(body);
   if (fileCount === null) return null;
+  await checkServerVersion(client.url, (path) => client.request(path));
   let hasArchive = fileCount > 0;
   // A gateway returns the status of its first cell. A cell whose status is unknown is assumed to have an archive.
   for (const cell of headers.get('quorate-skipped-cells')?.split(', ') ?? [])
@@ -129,14 +135,6 @@ async function probeQuorate(client: SourceClient, onGap: GapListener): Promise<S
     }
     return ids;
   };
-  const formatLevel = (tryParseJson(body) as { readonly formatLevel?: number | null }).formatLevel ?? 0;
-  /** An unfiltered search omits the traces that have only log records. */
-  const listIdsWithPlaceholders = async (period: SearchPeriod): Promise<string[]> => {
-    if (formatLevel < minFormatLevelForLogRecords) return [];
-    return formatLevel < minFormatLevelForRepeatNumbers
-      ? searchOldPlaceholders(client, period)
-      : listIds(period, { q: `${placeholderKey}=true` });
-  };
   return {
     name: 'Quorate',
     tenant: await findQuorateTenant(client),
@@ -144,35 +142,16 @@ async function probeQuorate(client: SourceClient, onGap: GapListener): Promise<S
     isPaginated: true,
     minPeriodMs: 1,
     search: async (_, period) => {
-      const ids = new Set([...(await listIds(period)), ...(await listIdsWithPlaceholders(period))]);
+      // An unfiltered search omits the traces that have only log records.
+      const ids = new Set([...(await listIds(period)), ...(await listIds(period, { q: `${placeholderKey}=true` }))]);
       return Array.from(ids, (id) => ({ id, read: () => readTrace(id) }));
     },
   };
 }
 
-/**
- * Before 1.0.0, only TraceQL can select every placeholder. It has no pages, so this throws RequestRejectedError if the
- * result may be incomplete, and the caller searches shorter periods.
- */
-async function searchOldPlaceholders(client: SourceClient, { fromMs, toMs }: SearchPeriod): Promise<string[]> {
-  const query = new URLSearchParams({
-    q: `{ span.${placeholderKey} = true && event:name != "" }`,
-    start: String(Math.floor(fromMs / 1_000)),
-    end: String(Math.ceil(toMs / 1_000)),
-    limit: String(quoratePageSize),
-  });
-  const { value, headers } = await client.fetchList(`/tempo/api/search?${String(query)}`, tempoResultSchema);
-  const ids = (value.traces ?? []).map(({ traceID }) => traceID.padStart(32, '0'));
-  if (ids.length < quoratePageSize && !headers.has('quorate-searched-to')) return ids;
-  throw new RequestRejectedError(`${client.url} cannot list all traces that have only log records: upgrade it`);
-}
-
 /** Throws CommandError unless the client reads exactly one tenant, and that is the one that it requested. */
 async function findQuorateTenant(client: SourceClient): Promise<string | undefined> {
-  const response = await client.getOrNull('/api/v1/tenants');
-  // Releases before 0.10.0 have no tenants.
-  if (response === null) return undefined;
-  const { tenants, canSelectAny, selected } = JSON.parse(response.body.toString()) as TenantList;
+  const { tenants, canSelectAny, selected } = (await client.fetchList('/api/v1/tenants', tenantListSchema)).value;
   const [tenant, secondTenant] = selected;
   if (tenant === undefined || secondTenant !== undefined)
     throw new CommandError(

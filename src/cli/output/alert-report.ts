@@ -1,7 +1,6 @@
 /** The text of `quorate alert list` and `quorate alert test`. */
 import type {
   AlertBacktest,
-  AlertCoverage,
   AlertGroup,
   AlertRuleStatus,
   AlertsResponse,
@@ -12,14 +11,6 @@ import { defaultTenant } from '../../common/tenants.ts';
 import { getRuleKey, type RuleIdentity } from '../../service/alerts/alert-rule.ts';
 import { formatLocalTime } from './local-time.ts';
 import { formatTable } from './table.ts';
-
-/** A node of release 1.0.0 omits these fields. */
-type AddedField = keyof AlertCoverage | 'warnings' | 'overflowCount' | 'deliveryFailures' | 'by' | 'groups';
-type FromAnyRelease<Body> = Omit<Body, AddedField> & Partial<Pick<Body, AddedField & keyof Body>>;
-type ListedRule = FromAnyRelease<Omit<AlertRuleStatus, 'threshold'>> & {
-  readonly threshold: FromAnyRelease<NonNullable<AlertRuleStatus['threshold']>> | null;
-};
-type Listing = FromAnyRelease<Omit<AlertsResponse, 'rules'>> & { readonly rules: readonly ListedRule[] };
 
 const maxPrintedTransitions = 20;
 const maxPrintedGroups = 20;
@@ -35,7 +26,7 @@ const formatGroup = (group: AlertGroup): string =>
 
 const indent = (line: string): string => `  ${line}`;
 
-export function renderAlertRules({ rules, deliveryFailures = [] }: Listing): string[] {
+export function renderAlertRules({ rules, deliveryFailures }: AlertsResponse): string[] {
   const failures = deliveryFailures.map(
     ({ target, error, sinceMs }) =>
       `Delivery to ${target} has been failing since ${formatAlertTime(sinceMs)}: ${error}`,
@@ -45,8 +36,8 @@ export function renderAlertRules({ rules, deliveryFailures = [] }: Listing): str
     formatState(rule),
     rule.sinceMs === null ? '-' : formatAlertTime(rule.sinceMs),
     `${Math.round(rule.lagMs / 1_000)} s`,
-    rule.examined === undefined ? '-' : String(rule.examined),
-    rule.lastSeenAtMs === null ? 'never' : rule.lastSeenAtMs === undefined ? '-' : formatAlertTime(rule.lastSeenAtMs),
+    String(rule.examined),
+    rule.lastSeenAtMs === null ? 'never' : formatAlertTime(rule.lastSeenAtMs),
     formatRuleValue(rule),
   ]);
   return [
@@ -59,19 +50,19 @@ export function renderAlertRules({ rules, deliveryFailures = [] }: Listing): str
 }
 
 /** A plain `ok` means that the rule has examined spans, and could have fired. */
-function formatState({ state, error, lastSeenAtMs, unreadable = 0, warnings = [] }: ListedRule): string {
+function formatState({ state, error, lastSeenAtMs, unreadable, warnings }: AlertRuleStatus): string {
   if (error !== null) return state === 'ok' ? 'error' : `${state} (error)`;
   if (state !== 'ok') return state;
   if (lastSeenAtMs === null) return 'no data';
   return warnings.length > 0 || unreadable > 0 ? 'ok (warning)' : state;
 }
 
-function formatRuleValue({ threshold, openTraces, hasOverflow, overflowCount = 0 }: ListedRule): string {
+function formatRuleValue({ threshold, openTraces, hasOverflow, overflowCount }: AlertRuleStatus): string {
   if (threshold === null) {
     const overflow = overflowCount > 0 ? `, and ${formatCount(overflowCount)} more` : hasOverflow ? ', and more' : '';
     return `${pluralize(openTraces.length, 'open trace')}${overflow}`;
   }
-  const { condition, formattedValue, by = [], groups = [] } = threshold;
+  const { condition, formattedValue, by, groups } = threshold;
   if (by.length === 0) return `${formattedValue ?? 'no value'} (${condition})`;
   const pendingCount = groups.filter(({ state }) => state === 'pending').length;
   const counts = [
@@ -82,7 +73,7 @@ function formatRuleValue({ threshold, openTraces, hasOverflow, overflowCount = 0
   return `${counts.join(', ')} (${condition} by ${by.join(', ')})`;
 }
 
-function renderDetails(rule: ListedRule): string[] {
+function renderDetails(rule: AlertRuleStatus): string[] {
   const groups = (rule.threshold?.groups ?? []).toSorted(
     (a, b) => Number(a.state === 'pending') - Number(b.state === 'pending'),
   );
@@ -107,8 +98,8 @@ function renderDetails(rule: ListedRule): string[] {
   return lines.length === 0 ? [] : ['', formatName(rule), ...lines.map(indent)];
 }
 
-function renderCaveats(rule: Pick<ListedRule, 'kind' | 'unreadable' | 'late' | 'warnings'>): string[] {
-  const { kind, unreadable = 0, late = 0, warnings = [] } = rule;
+function renderCaveats(rule: Pick<AlertRuleStatus, 'kind' | 'unreadable' | 'late' | 'warnings'>): string[] {
+  const { kind, unreadable, late, warnings } = rule;
   return [
     ...(unreadable > 0 ? [`unreadable: ${pluralize(unreadable, kind === 'trace' ? 'trace' : 'value')}`] : []),
     ...(late > 0 ? [`late: ${pluralize(late, 'span')}`] : []),
@@ -116,19 +107,14 @@ function renderCaveats(rule: Pick<ListedRule, 'kind' | 'unreadable' | 'late' | '
   ];
 }
 
-export function renderBacktest(
-  result: FromAnyRelease<AlertBacktest>,
-  formatValue: (value: number) => string,
-): string[] {
-  const { kind, fired, transitions, skipped, examined, lastSeenAtMs, summary } = result;
+export function renderBacktest(result: AlertBacktest, formatValue: (value: number) => string): string[] {
+  const { fired, transitions, skipped, examined, lastSeenAtMs, summary } = result;
   const values = result.values.flatMap(({ value }) => value ?? []);
   const shown = transitions.slice(0, maxPrintedTransitions);
   const omittedCount = fired - shown.filter(({ state }) => state === 'firing').length;
   const scope = skipped.length > 0 ? ' in the part that was tested' : '';
-  const lastSeen = lastSeenAtMs == null ? '' : `, last seen ${formatAlertTime(lastSeenAtMs)}`;
-  const examinedText =
-    summary?.replace(/^E/, 'e').replace(/\.$/, '') ??
-    `examined ${pluralize(examined ?? 0, kind === 'trace' ? 'trigger' : 'span')}`;
+  const lastSeen = lastSeenAtMs === null ? '' : `, last seen ${formatAlertTime(lastSeenAtMs)}`;
+  const examinedText = summary.replace(/^E/, 'e').replace(/\.$/, '');
   const lines = [
     ...shown.map((transition) => `${formatAlertTime(transition.timeMs)}  ${formatTransition(transition, formatValue)}`),
     ...(omittedCount > 0 ? [`and ${formatCount(omittedCount)} more`] : []),
@@ -137,7 +123,7 @@ export function renderBacktest(
       : []),
     ...(examined ? [`${examinedText}${lastSeen}`] : []),
     // The summary has the late spans.
-    ...renderCaveats(summary === undefined ? result : { ...result, late: 0 }),
+    ...renderCaveats({ ...result, late: 0 }),
     ...skipped.map((reason) => `skipped: ${reason}`),
   ];
   return [

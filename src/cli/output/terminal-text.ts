@@ -1,5 +1,5 @@
 /** Sanitizes untrusted text for a terminal, measures and truncates it by display width, and adds color. */
-import { stripVTControlCharacters } from 'node:util';
+import { stripVTControlCharacters, styleText } from 'node:util';
 
 /**
  * Strips escape sequences and replaces control characters with a space, so that a name in a trace cannot move the
@@ -54,12 +54,11 @@ export function truncateToWidth(text: string, columns: number): string {
   return `${prefix}…`;
 }
 
-const sgrCodes = { bold: 1, dim: 2, red: 31, green: 32, yellow: 33, blue: 34, magenta: 35, cyan: 36 } as const;
-type Color = keyof typeof sgrCodes;
+type Color = Parameters<typeof styleText>[0];
 
 /** Returns a function that colors text, or leaves it unchanged if `isEnabled` is false. */
 export function createColorizer(isEnabled: boolean): (color: Color, text: string) => string {
-  return (color, text) => (isEnabled && text !== '' ? `\u001B[${sgrCodes[color]}m${text}\u001B[0m` : text);
+  return (color, text) => (isEnabled && text !== '' ? styleText(color, text, { validateStream: false }) : text);
 }
 
 /** Color is used only on terminals, and NO_COLOR disables it (https://no-color.org). */

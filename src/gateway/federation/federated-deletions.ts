@@ -17,12 +17,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Readable } from 'node:stream';
 import type { DeletionBackend, DeletionMatches } from '../../service/deletion/deletion-backend.ts';
-import {
-  createGap,
-  getReportedGaps,
-  assertGapsCannotChangeMatches,
-  summarizeGaps,
-} from '../../service/deletion/gaps.ts';
+import { createGap, assertGapsCannotChangeMatches, summarizeGaps } from '../../service/deletion/gaps.ts';
 import { findFileGaps } from '../../service/deletion/location-gaps.ts';
 import { DeletionSearchPlan } from '../../service/deletion/search-plan.ts';
 import type { Principal } from '../../api/auth/authorizer.ts';
@@ -272,7 +267,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
         nodes: results.flatMap(({ nodes }) => nodes),
         archive: mergePurgeProgress(results),
         backups: results.flatMap(({ backups = [] }) => backups),
-        gaps: [...listSkippedCellGaps(admin), ...holdGaps, ...results.flatMap(getReportedGaps)],
+        gaps: [...listSkippedCellGaps(admin), ...holdGaps, ...results.flatMap((result) => result.gaps)],
       };
     },
 
@@ -405,7 +400,7 @@ function createPartialDeletionError(
 }
 
 const readCellGaps = (cell: string, response: Pick<DeletionResult, 'gaps'>): DeletionGap[] =>
-  getReportedGaps(response).map((gap) => ({ ...gap, cell }));
+  response.gaps.map((gap) => ({ ...gap, cell }));
 
 /** A tenant is unknown only if no cell knows it. */
 function mergeUnknownTenantGaps(gaps: readonly DeletionGap[], cellCount: number): DeletionGap[] {

@@ -5,13 +5,13 @@
 import { QuorateError } from '../../common/errors.ts';
 import { type CellAdmin, type CellFailure, createCellsError } from './cell-admin.ts';
 import { addCellToFaults } from './trace-pages.ts';
-import type { ApiResponse, WithOptional } from '../../api/v1/client-types.ts';
+import type { ApiResponse } from '../../api/v1/client-types.ts';
 
 type FederatedCheckpoint = Required<Pick<ApiResponse<'getCheckpoint'>, 'checkpoint' | 'cellsWithoutProofs'>>;
 
-type Proof = WithOptional<
-  Pick<ApiResponse<'proveTrace'>, 'proof' | 'unproven' | 'unprovenRecords' | 'provableFromMs' | 'skippedFiles'>,
-  'unprovenRecords' | 'skippedFiles'
+type Proof = Pick<
+  ApiResponse<'proveTrace'>,
+  'proof' | 'unproven' | 'unprovenRecords' | 'provableFromMs' | 'skippedFiles'
 >;
 
 interface FederatedProof extends Proof {

@@ -1,6 +1,6 @@
 /** Resolves a deletion request to trace IDs, and checks them against the count that the client confirmed. */
 import type { DeletionCommand } from './deletions.ts';
-import { getReportedGaps, summarizeGaps } from './gaps.ts';
+import { summarizeGaps } from './gaps.ts';
 import { QuorateError } from '../../common/errors.ts';
 import type {
   DeletionPreviewChunk,
@@ -52,9 +52,7 @@ export async function resolveDeletion(
   if (traceId !== null && traceIds.size === 0) traceIds.add([traceId]);
   const coverage = {
     ...(totals.tenants && { tenants: totals.tenants }),
-    ...summarizeGaps(
-      getReportedGaps(totals).filter((gap) => traceId === null || !gapsCoveredByTombstone.has(gap.reason)),
-    ),
+    ...summarizeGaps(totals.gaps.filter((gap) => traceId === null || !gapsCoveredByTombstone.has(gap.reason))),
   };
   if (traceIds.size === 0 && totals.unfinished === undefined) throw createNoMatchError(coverage);
   if (confirmedCount === undefined || confirmedCount === traceIds.size || confirmedCount === totals.unfinished?.confirm)
@@ -123,6 +121,6 @@ export function pickTotals(preview: DeletionPreview): DeletionPreview {
     uncopied,
     ...(tenants && { tenants }),
     ...(unfinished && { unfinished }),
-    ...summarizeGaps(getReportedGaps(preview)),
+    ...summarizeGaps(preview.gaps),
   };
 }

@@ -22,7 +22,6 @@ const mayRemainReadableByReason: Readonly<Record<DeletionGapReason, boolean>> = 
   'archive-unreadable': true,
   'archive-stopped': true,
   'archive-not-adopted': true,
-  'old-version': true,
   cell: true,
   'backup-not-searched': true,
   'other-tenants': true,
@@ -36,13 +35,6 @@ const mayRemainReadableByReason: Readonly<Record<DeletionGapReason, boolean>> = 
 
 export function createGap(reason: DeletionGapReason, names: readonly string[], message: string): DeletionGap {
   return { reason, mayRemainReadable: mayRemainReadableByReason[reason], names, message };
-}
-
-/** Returns the gaps of a response, or an `old-version` gap if the server did not report any. */
-export function getReportedGaps({ gaps }: Partial<Pick<DeletionCoverage, 'gaps'>>): readonly DeletionGap[] {
-  const message =
-    'The server is older than Quorate 0.7.0 and does not report what a deletion misses. Upgrade it, then repeat the deletion.';
-  return gaps ?? [createGap('old-version', [], message)];
 }
 
 /**

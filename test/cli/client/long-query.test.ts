@@ -23,7 +23,8 @@ afterEach(() => {
 /** Serves each body byte by byte, and repeats the last response. Returns the result or the error. */
 async function runQuery(...responses: readonly (string | Error | Response)[]) {
   let requestCount = 0;
-  vi.stubGlobal('fetch', async () => {
+  vi.stubGlobal('fetch', async (url: string) => {
+    if (url.endsWith('/livez')) return new Response(null, { headers: { 'quorate-version': '2.0.0' } });
     const response = responses[requestCount++] ?? responses.at(-1);
     if (response instanceof Error) throw response;
     if (typeof response !== 'string') return response;
@@ -38,7 +39,7 @@ async function runQuery(...responses: readonly (string | Error | Response)[]) {
 
 test.each([
   ['a stream', [`${progress}${progress}${result}\n`]],
-  ['plain JSON', [result]],
+  ['a single line without a newline', [result]],
   ['a repetition after a reset before the headers', [createFailure('ECONNRESET'), result]],
   [
     'a node that restarts',

@@ -6,6 +6,7 @@ import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
 import { postExport } from '../../../src/cli/client/post-export.ts';
 import { fetchPreservingMethod } from '../../../src/cli/client/redirects.ts';
+import { withVersion } from '../mock-version.ts';
 
 const headers = { authorization: 'Bearer secret' };
 
@@ -15,14 +16,17 @@ const headers = { authorization: 'Bearer secret' };
  */
 async function startServer(location?: string): Promise<{ url: string; received: object[] }> {
   const received: object[] = [];
-  const server = createServer((request, response) => {
-    void text(request).then((body) => {
-      const [, status = '', ...rest] = (request.url ?? '').split('/');
-      if (status === '') received.push({ method: request.method, body, authorization: request.headers.authorization });
-      else response.writeHead(Number(status), { location: location ?? `/${rest.join('/')}` });
-      return response.end();
-    });
-  }).listen(0, '127.0.0.1');
+  const server = createServer(
+    withVersion((request, response) => {
+      void text(request).then((body) => {
+        const [, status = '', ...rest] = (request.url ?? '').split('/');
+        if (status === '')
+          received.push({ method: request.method, body, authorization: request.headers.authorization });
+        else response.writeHead(Number(status), { location: location ?? `/${rest.join('/')}` });
+        return response.end();
+      });
+    }),
+  ).listen(0, '127.0.0.1');
   await once(server, 'listening');
   onTestFinished(() => {
     server.closeAllConnections();

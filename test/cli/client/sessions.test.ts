@@ -9,6 +9,7 @@ import type * as Credentials from '../../../src/cli/client/credentials.ts';
 import { saveSession } from '../../../src/cli/client/sessions.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { runCli } from '../run-quorate.ts';
+import { withVersion } from '../mock-version.ts';
 
 // The query string loads a fresh instance of the module, so that no other test sees the registered URLs.
 const privateInstance = new URL('../../../src/cli/client/credentials.ts?sessions', import.meta.url);
@@ -45,12 +46,14 @@ test('a session token is sent to the URL of the login, and to other nodes only o
 
 test('`cluster status` explains why a node that was not sent the session reports no status', async () => {
   const requests: unknown[] = [];
-  const server = createServer(({ headers, url }, response) => {
-    requests.push([url, headers.authorization]);
-    response.writeHead(headers.authorization === undefined ? 401 : 200, { 'content-type': 'application/json' });
-    const rejection = { error: { code: 'unauthenticated', message: 'this needs a token.' } };
-    response.end(JSON.stringify(headers.authorization === undefined ? rejection : status));
-  });
+  const server = createServer(
+    withVersion(({ headers, url }, response) => {
+      requests.push([url, headers.authorization]);
+      response.writeHead(headers.authorization === undefined ? 401 : 200, { 'content-type': 'application/json' });
+      const rejection = { error: { code: 'unauthenticated', message: 'this needs a token.' } };
+      response.end(JSON.stringify(headers.authorization === undefined ? rejection : status));
+    }),
+  );
   await once(server.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => void server.close());
   const { port } = server.address() as AddressInfo;
@@ -61,6 +64,7 @@ test('`cluster status` explains why a node that was not sent the session reports
   const status = {
     ...{ id: 'n1', clusterId: 'c', mode: 'cp', modeEpoch: 0, leader: 'n1', term: 1, commitIndex: 1, appliedIndex: 1 },
     ...{ formatLevel: 1, waiting: null, joint: false, applicants: [] },
+    ...{ unsettled: [], disagreements: [], brokenLinks: [], backups: [], archive: null, retentionPolicy: null },
     members: ['n1', 'n2'].map((id) => ({ ...member, ...progress, id, http: aliasUrl })),
   };
   const url = `http://127.0.0.1:${port}`;

@@ -261,6 +261,7 @@ test.each<[string, unknown, number]>([
   async (_, secondStatus, gapCount) => {
     const handler: Handler = (path, query) => {
       if (path === '/api/v1/cluster') return query('cell') === 'b' ? secondStatus : { clusterId: 'a', archive: null };
+      if (path === '/api/v1/tenants') return { tenants: ['default'], canSelectAny: false, selected: ['default'] };
       return path === '/api/v1/traces' ? { traces: [], next: null, gaps: ['expired'] } : undefined;
     };
     const url = await serve(handler, { 'quorate-skipped-cells': 'b' });

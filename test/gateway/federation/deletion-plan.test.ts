@@ -248,12 +248,12 @@ test('the gaps of each cell are reported with its name', async () => {
     (request) =>
       request.url === `${deletionsPath}/found` ? { status: 200, body } : null;
   a.fault = respond({ ...totals, gaps: [gap] });
-  b.fault = respond(totals);
+  b.fault = respond({ ...totals, gaps: [{ ...gap, names: ['y.parquet'] }] });
   expect((await requestJson(url, 'POST', `${deletionsPath}/found`, { where: 'user.id=nobody' })).body).toMatchObject({
     complete: false,
     gaps: [
       { ...gap, cell: 'a' },
-      { reason: 'old-version', cell: 'b' },
+      { names: ['y.parquet'], cell: 'b' },
     ],
   });
 });

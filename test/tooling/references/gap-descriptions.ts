@@ -243,12 +243,6 @@ export const deletionGapDescriptions: Readonly<Record<DeletionGapReason, GapDesc
       'A node is down or partitioned. In `cp` mode, every span that it has acknowledged is also stored on other nodes, so the search misses nothing. The gap does not change the exit code, although **stale reads on that node can return the traces** until it reconnects.',
     remedy: 'Reconnect the node, which then applies the deletion. If you remove the node instead, erase its disk.',
   },
-  'old-version': {
-    action: 'repair',
-    meaning:
-      'The server or a cell runs a release that does not report gaps, so the deletion cannot be confirmed as complete. As an exception, a deletion by ID exits with code 0 if you send it directly to such a node and the cluster has no archive.',
-    remedy: '[Upgrade](upgrade.md), then repeat the deletion.',
-  },
   'other-tenants': {
     action: 'change',
     meaning:

@@ -18,7 +18,7 @@ export function parseTestMap(text: string): ServiceMap {
   });
   const names = new Set(edges.flatMap(({ from, to }) => [from, to]));
   const nodes = [...names].map((name): MapNode => ({ name, kind: 'service' }));
-  return { nodes, edges };
+  return { nodes, edges, sample: { spans: 0, of: 0 }, firstMs: null };
 }
 
 /**

@@ -36,9 +36,9 @@ test('claims that no call failed only if all calls were counted', () => {
 });
 
 test('blames a service behind a load balancer only if its errors were counted exactly', () => {
-  const { nodes, edges } = parseTestMap('web>balancer:1000/104 balancer>cart:900/99 balancer>bank:100/5');
+  const { nodes, ...rest } = parseTestMap('web>balancer:1000/104 balancer>cart:900/99 balancer>bank:100/5');
   const map = {
-    edges,
+    ...rest,
     nodes: nodes.map((node) => (node.name === 'balancer' ? { ...node, kind: 'outside' as const } : node)),
   };
   expect(findWorstEdge(dropApportionedErrors(toEstimate(map)).edges)).toMatchObject({ from: 'web', to: 'balancer' });
@@ -46,8 +46,8 @@ test('blames a service behind a load balancer only if its errors were counted ex
 });
 
 test('reports calls from unidentified callers only if the edge counts are exact', () => {
-  const { nodes, edges } = parseTestMap('web>bank:480');
-  const map = { edges, nodes: nodes.map((node) => ({ ...node, otherCalls: 20 })) };
+  const { nodes, ...rest } = parseTestMap('web>bank:480');
+  const map = { ...rest, nodes: nodes.map((node) => ({ ...node, otherCalls: 20 })) };
   expect(countUnattributedCalls(map, 'bank')).toBe(20);
   expect(countUnattributedCalls(toEstimate(map), 'bank')).toBe(0);
 });

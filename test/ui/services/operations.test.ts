@@ -11,6 +11,7 @@ const createSeries = (name: string, kind: string, to = ''): RateSeries => ({
 });
 const rates: TrimmedRates = {
   ...{ fromMs: 0, stepMs: 60_000, durationMs: 60_000, firstMs: 0, summarisedFrom: null },
+  counted: 'all',
   series: [
     createSeries('GET', 'client', 'bureau.example'),
     createSeries('GET', 'client', 'customers.bank.svc'),

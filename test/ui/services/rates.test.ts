@@ -23,6 +23,7 @@ const createRates = (...series: readonly RateSeries[]): CallRates => ({
   stepMs: minuteMs,
   series,
   summarisedFrom: null,
+  counted: 'all',
 });
 /** Creates a series in which every call falls into the duration bucket `bucket`. */
 const createSeries = (name: string, calls: readonly number[], errors: readonly number[], bucket = 20): RateSeries => ({
@@ -179,10 +180,12 @@ test("derives each version's lifetime from its first and last span", () => {
     return { name, calls, errors: [], durations: [], fineDurations: [] };
   };
   const series = [version('2.4', 9, 0, 5, 0), version('', 1, 1, 1, 1), version('2.5', 0, 0, 1, 7)];
-  expect(getVersionLifetimes({ fromMs: 100, stepMs: 10, series, summarisedFrom: null }).values).toEqual([
-    { value: '2.4', firstMs: 100, lastMs: 120 },
-    { value: '2.5', firstMs: 120, lastMs: 130 },
-  ]);
+  expect(getVersionLifetimes({ fromMs: 100, stepMs: 10, series, summarisedFrom: null, counted: 'all' }).values).toEqual(
+    [
+      { value: '2.4', firstMs: 100, lastMs: 120 },
+      { value: '2.5', firstMs: 120, lastMs: 130 },
+    ],
+  );
 });
 
 test('reports no deployment for a version with sparse traffic, or from incomplete counts', () => {

@@ -5,8 +5,8 @@ import { tokenVersion } from '../../token.ts';
 
 type Permission = 'allowed' | 'denied' | 'unknown';
 
-/** Errors that count as a denial. Older nodes lack the route and return `not-found`. Other errors may be temporary. */
-const denialCodes = ['not-found', 'forbidden', 'unauthenticated'];
+/** Errors that count as a denial. Other errors may be temporary. */
+const denialCodes = ['forbidden', 'unauthenticated'];
 
 /** Returns false until the node has responded. Retries after a temporary error. */
 export function useCanDelete(): boolean {

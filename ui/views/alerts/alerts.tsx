@@ -1,7 +1,7 @@
 /** The Alerts view: failed deliveries, and a card for each rule. */
 import './alerts.css';
 import { useEffect } from 'preact/hooks';
-import type { AlertDeliveryFailure } from '../../../src/common/alert-types.ts';
+import type { AlertsResponse, AlertDeliveryFailure } from '../../../src/common/alert-types.ts';
 import { sendRequest } from '../../api.ts';
 import { firingRuleCount } from '../../firing-rules.tsx';
 import { formatClock } from '../../format.ts';
@@ -11,14 +11,8 @@ import { Card, EmptyState, PageHeader } from '../../shared/layout.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { fetchFromCells } from './fetch-cells.ts';
 import { RuleCard } from './rule-card.tsx';
-import { describeRules, getStateRank, type ListedRule } from './rule-state.ts';
+import { describeRules, getStateRank } from './rule-state.ts';
 import { ManualLink } from '../../shared/manual-link.tsx';
-
-interface RuleListing {
-  readonly rules: readonly ListedRule[];
-  /** Absent in version 1.0.0. */
-  readonly deliveryFailures?: readonly AlertDeliveryFailure[];
-}
 
 const pollIntervalMs = 5_000;
 
@@ -28,7 +22,7 @@ export function AlertsView() {
     (signal) =>
       fetchFromCells('/api/v1/alerts', {}, async (path) => {
         const response = await sendRequest(path, { signal });
-        return { headers: response.headers, body: (await response.json()) as RuleListing };
+        return { headers: response.headers, body: (await response.json()) as AlertsResponse };
       }),
     { pollIntervalMs },
   );
@@ -57,7 +51,7 @@ export function AlertsView() {
         </p>
       ))}
       {value?.responses.flatMap(({ cellLabel, body }) =>
-        body.deliveryFailures?.map(({ target, sinceMs, error: reason }) => (
+        body.deliveryFailures.map(({ target, sinceMs, error: reason }) => (
           <p key={`${cellLabel} ${target}`} class="notice error">
             {cellLabel === null ? '' : `${cellLabel}: `}Delivery to <code>{target}</code> has been failing since{' '}
             {formatClock(sinceMs, settings.value.zone)}: {reason}

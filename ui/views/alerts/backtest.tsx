@@ -1,7 +1,6 @@
 /** Shows what a draft rule would have done over past data. */
 import { useSignal } from '@preact/signals';
 import { useState } from 'preact/hooks';
-import type { WithOptional } from '../../../src/api/v1/client-types.ts';
 import type { AlertBacktest, AlertCoverage, AlertTestResponse } from '../../../src/common/alert-types.ts';
 import { isRangeName } from '../../../src/common/calendar.ts';
 import { getMeasureUnit } from '../../../src/common/measures.ts';
@@ -24,7 +23,7 @@ import { debounce } from '../../shared/use-request.ts';
 import { formatMeasureTick, formatMeasureValue, tryParseMeasure } from '../explore/measure-format.ts';
 import { fetchFromCells } from './fetch-cells.ts';
 import { FiredTraces } from './fired-traces.tsx';
-import { CoverageLosses, formatExamined, RuleWarnings } from './rule-coverage.tsx';
+import { CoverageLosses, RuleWarnings } from './rule-coverage.tsx';
 import { parseThresholdLimit } from './rule-draft.ts';
 
 const typingPauseMs = 500;
@@ -100,8 +99,7 @@ export function describeBacktest({
 }
 
 interface ResultProps {
-  /** A cell of version 1.0.0 reports neither coverage nor warnings. */
-  readonly rule: WithOptional<AlertBacktest, keyof AlertCoverage | 'warnings'>;
+  readonly rule: AlertBacktest;
   readonly threshold: string;
 }
 
@@ -115,13 +113,12 @@ function BacktestResult({ rule, threshold, cellLabel }: ResultProps & { readonly
         {cellLabel === null ? '' : `${cellLabel}: `}
         {describeBacktest(rule)}
       </p>
-      {rule.examined === undefined || (rule.examined === 0 && rule.fired === 0) ? null : (
+      {rule.examined === 0 && rule.fired === 0 ? null : (
         <p class="quiet">
-          {rule.summary ?? `Examined ${formatExamined(rule.examined, rule.kind, threshold)}.`}{' '}
-          <CoverageLosses {...rule} {...(rule.summary !== undefined && { late: 0 })} />
+          {rule.summary} <CoverageLosses {...rule} late={0} />
         </p>
       )}
-      <RuleWarnings warnings={[...(rule.warnings ?? []), ...rule.skipped]} />
+      <RuleWarnings warnings={[...rule.warnings, ...rule.skipped]} />
       {traces.length === 0 ? null : <FiredTraces traces={traces} tenant={rule.tenant} target="_blank" />}
       {rule.values.length === 0 ? null : <ThresholdChart rule={rule} threshold={threshold} />}
     </>

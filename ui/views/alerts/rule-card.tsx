@@ -1,5 +1,5 @@
 /** One rule of the Alerts view: its state, what it has examined, its open alerts and its history. */
-import type { AlertGroupKey, AlertGroupStatus } from '../../../src/common/alert-types.ts';
+import type { AlertRuleStatus, AlertGroupKey, AlertGroupStatus } from '../../../src/common/alert-types.ts';
 import { defaultTenant } from '../../../src/common/tenants.ts';
 import { capitalize, formatClock, formatCount, formatInterval } from '../../format.ts';
 import { formatUrl } from '../../router.ts';
@@ -10,12 +10,12 @@ import type { CellIdentity } from './fetch-cells.ts';
 import { FiredTraces } from './fired-traces.tsx';
 import { CoverageLosses, formatExamined, RuleWarnings } from './rule-coverage.tsx';
 import { RuleHistory } from './rule-history.tsx';
-import { getDisplayState, highLagMs, type ListedRule, stateBadges } from './rule-state.ts';
+import { getDisplayState, highLagMs, stateBadges } from './rule-state.ts';
 
-function buildRuleLink({ query: q, threshold }: ListedRule): string {
+function buildRuleLink({ query: q, threshold }: AlertRuleStatus): string {
   if (threshold === null) return formatUrl({ path: '/ui/', parameters: { q } });
   const measure = threshold.condition.replace(/\s*[<>][^<>]*$/, '');
-  const by = threshold.by?.join(',') || null;
+  const by = threshold.by.join(',') || null;
   return formatUrl(
     measure === 'cost'
       ? { path: '/ui/agents', parameters: { q, by: 'model' } }
@@ -23,10 +23,10 @@ function buildRuleLink({ query: q, threshold }: ListedRule): string {
   );
 }
 
-export function RuleCard(rule: ListedRule & CellIdentity) {
+export function RuleCard(rule: AlertRuleStatus & CellIdentity) {
   const { alert, tenant, cellLabel, query, threshold, sinceMs, lagMs, error, gapAtMs, openTraces, hasOverflow } = rule;
   const { by = [], groups = [] } = threshold ?? {};
-  const { overflowCount = 0, warnings = [] } = rule;
+  const { overflowCount, warnings } = rule;
   const { label, color } = stateBadges[getDisplayState(rule)];
   const { zone } = settings.value;
   const tags = [
@@ -91,7 +91,7 @@ export function RuleCard(rule: ListedRule & CellIdentity) {
             </dd>
           </>
         )}
-        {rule.examined === undefined || rule.state === 'waiting' ? null : (
+        {rule.state === 'waiting' ? null : (
           <>
             <dt>Examined</dt>
             <dd>
@@ -121,14 +121,14 @@ export function RuleCard(rule: ListedRule & CellIdentity) {
   );
 }
 
-function describeCoverage({ kind, threshold, examined = 0, lastSeenAtMs = null }: ListedRule): string {
+function describeCoverage({ kind, threshold, examined, lastSeenAtMs }: AlertRuleStatus): string {
   if (lastSeenAtMs === null) return 'Nothing so far. If you expect matching spans, check the query and the tenant.';
   const period = threshold === null ? 'since the rule was loaded' : 'in the latest window';
   const lastSeen = formatClock(lastSeenAtMs, settings.value.zone);
   return `${formatExamined(examined, kind, threshold?.condition)} ${period}. Last seen at ${lastSeen}.`;
 }
 
-function describeOpenTraces({ openTraces, hasOverflow, overflowCount = 0 }: ListedRule): string {
+function describeOpenTraces({ openTraces, hasOverflow, overflowCount }: AlertRuleStatus): string {
   const count = openTraces.length;
   if (overflowCount > 0) return `${formatCount(count + overflowCount)}, of which ${count} can be listed`;
   return hasOverflow ? `${count}, and more that the rule is not tracking yet` : `${count}`;

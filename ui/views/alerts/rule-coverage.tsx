@@ -12,11 +12,7 @@ export function formatExamined(count: number, kind: RuleKind, condition = ''): s
 }
 
 /** Reports the data that the rule could not use. */
-export function CoverageLosses({
-  kind,
-  unreadable = 0,
-  late = 0,
-}: Partial<AlertCoverage> & { readonly kind: RuleKind }) {
+export function CoverageLosses({ kind, unreadable, late }: AlertCoverage & { readonly kind: RuleKind }) {
   const unreadableText =
     kind === 'trace'
       ? `${pluralize(unreadable, 'trace')} could not be read.`

@@ -1,7 +1,7 @@
 /** A rule's recent firings and closings. They are read from the log, so they are loaded only on request. */
 import { useState } from 'preact/hooks';
 import type { AlertHistory } from '../../../src/common/alert-history-types.ts';
-import type { AlertCloseReason, AlertTransition } from '../../../src/common/alert-types.ts';
+import type { AlertRuleStatus, AlertCloseReason, AlertTransition } from '../../../src/common/alert-types.ts';
 import { tenantHeader } from '../../../src/common/tenants.ts';
 import { minuteMs } from '../../../src/common/units.ts';
 import { buildRequestPath, sendRequest } from '../../api.ts';
@@ -10,10 +10,9 @@ import { settings } from '../../settings.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { useRequest } from '../../shared/use-request.ts';
 import { formatGroup, TraceCaveats, useCollapsedRows } from './alert-rows.tsx';
-import type { ListedRule } from './rule-state.ts';
 
 interface RuleHistoryProps {
-  readonly rule: ListedRule;
+  readonly rule: AlertRuleStatus;
   readonly cell: string | null;
 }
 
@@ -24,7 +23,7 @@ const badges: Readonly<Record<AlertTransition['state'] | AlertCloseReason, reado
   firing: ['Fired', 'error'],
   gap: ['Gap', 'warn'],
   recovered: ['Recovered', 'good'],
-  // The events of version 1.0.0 have no reason.
+  // The events that version 1.0.0 stored have no reason.
   resolved: ['Resolved', ''],
   expired: ['Expired', 'warn'],
   deleted: ['Deleted', ''],
@@ -45,8 +44,8 @@ export function RuleHistory(props: RuleHistoryProps) {
 }
 
 /** Changes when an alert of the rule opens or closes, which reloads the history without waiting for the next poll. */
-const summarizeAlerts = ({ state, gapAtMs, overflowCount, openTraces, threshold }: ListedRule): string =>
-  JSON.stringify([state, gapAtMs, overflowCount, openTraces, threshold?.groups?.map((group) => group.sinceMs)]);
+const summarizeAlerts = ({ state, gapAtMs, overflowCount, openTraces, threshold }: AlertRuleStatus): string =>
+  JSON.stringify([state, gapAtMs, overflowCount, openTraces, threshold?.groups.map((group) => group.sinceMs)]);
 
 function TransitionList({ rule, cell }: RuleHistoryProps) {
   const { value, error, retry } = useRequest(

@@ -1,14 +1,7 @@
 /** The state that the Alerts view shows for a rule. `OK` is reserved for a rule that has seen data and could fire. */
-import type { WithOptional } from '../../../src/api/v1/client-types.ts';
-import type { AlertCoverage, AlertRuleStatus } from '../../../src/common/alert-types.ts';
+import type { AlertRuleStatus } from '../../../src/common/alert-types.ts';
 import { minuteMs } from '../../../src/common/units.ts';
 import { pluralize } from '../../format.ts';
-
-/** A rule as any cell lists it. Version 1.0.0 lacks the optional fields. */
-export type ListedRule = WithOptional<
-  Omit<AlertRuleStatus, 'threshold'>,
-  keyof AlertCoverage | 'warnings' | 'overflowCount'
-> & { readonly threshold: WithOptional<NonNullable<AlertRuleStatus['threshold']>, 'by' | 'groups'> | null };
 
 export const highLagMs = minuteMs;
 
@@ -25,8 +18,8 @@ export const stateBadges = {
 
 type DisplayState = keyof typeof stateBadges;
 
-export function getDisplayState(rule: ListedRule): DisplayState {
-  const { state, error, lagMs, lastSeenAtMs, warnings = [], examined = 0, unreadable = 0 } = rule;
+export function getDisplayState(rule: AlertRuleStatus): DisplayState {
+  const { state, error, lagMs, lastSeenAtMs, warnings, examined, unreadable } = rule;
   if (state !== 'ok') return state;
   // A rule that is failing or far behind keeps its last state.
   if (error !== null || lagMs >= highLagMs) return 'unknown';
@@ -34,10 +27,10 @@ export function getDisplayState(rule: ListedRule): DisplayState {
   return warnings.length > 0 || (unreadable > 0 && unreadable >= examined) ? 'warning' : 'ok';
 }
 
-export const getStateRank = (rule: ListedRule): number => Object.keys(stateBadges).indexOf(getDisplayState(rule));
+export const getStateRank = (rule: AlertRuleStatus): number => Object.keys(stateBadges).indexOf(getDisplayState(rule));
 
 /** Returns the headline. `isComplete` is false if a cell did not respond. */
-export function describeRules(rules: readonly ListedRule[], isComplete: boolean): string {
+export function describeRules(rules: readonly AlertRuleStatus[], isComplete: boolean): string {
   const describe = (states: readonly DisplayState[], singular: string, plural = singular): string | null => {
     const count = rules.filter((rule) => states.includes(getDisplayState(rule))).length;
     if (count === 0) return null;

@@ -157,14 +157,14 @@ export function getClusterNotes(cluster: ClusterInfo): string[] {
           ? `${id} is low on disk space, and rejects exports.`
           : `${id} is out of disk space, and stores no new spans.`,
       ),
-    ...(cluster.brokenLinks ?? []).map((link) => `${describeBrokenLink(link)}.`),
-    ...(isBriefElection ? [] : members).flatMap(({ id, waiting = null }) =>
+    ...cluster.brokenLinks.map((link) => `${describeBrokenLink(link)}.`),
+    ...(isBriefElection ? [] : members).flatMap(({ id, waiting }) =>
       id === cluster.id || waiting === null ? [] : [`${id} is not ready: ${waiting}.`],
     ),
     ...(droppedRecords === null ? [] : [droppedRecords]),
     ...(clockAlarm === null ? [] : [clockAlarm]),
     ...(cluster.policy?.conflicts ?? []).map(({ message }) => `${message}.`),
-    ...(cluster.disagreements ?? []).map(({ message }) => `${capitalize(message)}.`),
+    ...cluster.disagreements.map(({ message }) => `${capitalize(message)}.`),
     ...(ready || notReadyReason === null || isBriefElection ? [] : [`${capitalize(notReadyReason)}.`]),
   ];
 }

@@ -97,7 +97,7 @@ export function ClusterView() {
       </div>
     );
   const { status } = snapshot;
-  const { backups = [] } = status;
+  const { backups } = status;
   const { zone } = settings.value;
   const formatTimestamp = (ms: number): string =>
     formatTime(ms, zone, { date: snapshot.atMs - ms > dayMs, fraction: false });

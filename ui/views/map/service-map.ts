@@ -7,19 +7,19 @@ import { fetchRates } from '../services/fetch-rates.ts';
 import { type CallRates, getCoveredMs, isComplete, trimRates } from '../services/rates.ts';
 import { getServerTimeMs } from '../../server-clock.ts';
 import { formatCount, pluralize } from '../../format.ts';
-import type { ApiResponse, WithOptional } from '../../../src/api/v1/client-types.ts';
+import type { ApiResponse } from '../../../src/api/v1/client-types.ts';
 
 /** Response of `GET /api/v1/map` (docs/http.md). */
-export interface ServiceMap extends WithOptional<ApiResponse<'getServiceMap'>, 'sample' | 'firstMs'> {
+export interface ServiceMap extends ApiResponse<'getServiceMap'> {
   readonly hasExpired?: boolean;
 }
 
 /** A sampled map can lack edges, even if those that it has are exact. */
-export const isSampledMap = ({ sample }: ServiceMap): boolean => sample !== undefined && sample.spans < sample.of;
+export const isSampledMap = ({ sample }: ServiceMap): boolean => sample.spans < sample.of;
 
 /** Returns `a sample of 6 of 256 spans`. */
 export const describeMapSample = ({ sample }: ServiceMap): string =>
-  `a sample of ${formatCount(sample?.spans ?? 0)} of ${pluralize(sample?.of ?? 0, 'span')}`;
+  `a sample of ${formatCount(sample.spans)} of ${pluralize(sample.of, 'span')}`;
 
 export const isExactMap = (map: ServiceMap): boolean =>
   isComplete(map) && !isSampledMap(map) && map.edges.every(({ about }) => about !== true);

@@ -5,7 +5,7 @@ import type { TrimmedRates } from './rates.ts';
 import { GapsLink } from '../../shared/manual-link.tsx';
 
 export function AccuracyNote({ rates }: { readonly rates: TrimmedRates }) {
-  const { counted: accuracy = 'all', summarisedFrom, more: isTruncated, series } = rates;
+  const { counted: accuracy, summarisedFrom, more: isTruncated, series } = rates;
   const notes = [
     summarisedFrom === null
       ? null

@@ -20,7 +20,7 @@ export interface FailingVersion {
 const minErrorRatio = 3;
 const minFailures = 5;
 
-/** Returns null if no version stands out. `series` comes from `GET /api/v1/services/:service/red?by=version`. */
+/** Returns null if no version stands out. `series` comes from `GET /api/v1/services/red?by=version`. */
 export function findFailingVersion(series: readonly RateSeries[]): FailingVersion | null {
   const candidates = series.flatMap((candidate): FailingVersion[] => {
     const { name: version, errors } = candidate;

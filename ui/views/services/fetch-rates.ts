@@ -4,7 +4,6 @@ import { getLongJson, type QueryControl } from '../../long-query.ts';
 import { toNs } from '../../format.ts';
 import { type CallRates, findFirstActiveStep } from './rates.ts';
 import { minuteMs } from '../../../src/common/units.ts';
-import { canBePathSegment } from '../../match-path.ts';
 
 /**
  * Fetches call rates. If the first half of the period is empty, as on a new cluster, fetches the non-empty part again
@@ -29,8 +28,5 @@ export async function fetchRates(
   };
 }
 
-/** Returns the request for one service's rates. Older nodes accept the name only in the path. */
-export const buildServiceRatesRequest = (service: string): { readonly path: string; readonly service?: string } =>
-  canBePathSegment(service)
-    ? { path: `/api/v1/services/${encodeURIComponent(service)}/red` }
-    : { path: '/api/v1/services/red', service };
+/** Takes the service as a parameter, because not every name can be a path segment. */
+export const serviceRatesPath = '/api/v1/services/red';

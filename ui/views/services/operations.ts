@@ -2,7 +2,7 @@
 import { getLongJson, type QueryControl } from '../../long-query.ts';
 import { toNs } from '../../format.ts';
 import type { ViewPeriod } from '../../shared/period.ts';
-import { fetchRates, buildServiceRatesRequest } from './fetch-rates.ts';
+import { fetchRates, serviceRatesPath } from './fetch-rates.ts';
 import {
   type CallRates,
   formatOperationLabel,
@@ -31,7 +31,6 @@ export async function fetchServiceRates(
   control: QueryControl,
   onPartial?: (rates: ServiceRates) => void,
 ): Promise<ServiceRates> {
-  const { path, service } = buildServiceRatesRequest(name);
   const showOperations = (partial: CallRates): void => {
     const incomingSeries = mergeSeries(
       name,
@@ -40,8 +39,8 @@ export async function fetchServiceRates(
     onPartial?.(buildServiceRates(name, period, partial, incomingSeries));
   };
   const operationRates = await fetchRates(
-    path,
-    { ...period.getParameters(), service, by: 'call' },
+    serviceRatesPath,
+    { ...period.getParameters(), service: name, by: 'call' },
     control,
     showOperations,
   );
@@ -52,7 +51,11 @@ export async function fetchServiceRates(
     period.last === null
       ? operationRates.parameters
       : { from: toNs(fromMs), to: toNs(fromMs + stepCount * stepMs), step: stepMs };
-  const serviceRates = await getLongJson<CallRates>(path, { ...stepParameters, service, by: 'service' }, control);
+  const serviceRates = await getLongJson<CallRates>(
+    serviceRatesPath,
+    { ...stepParameters, service: name, by: 'service' },
+    control,
+  );
   return buildServiceRates(name, period, operationRates, serviceRates.series[0]);
 }
 

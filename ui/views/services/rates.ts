@@ -2,11 +2,11 @@
 import { mergeDurations, computeQuantileNs } from '../../../src/common/duration-histogram.ts';
 import { pluralize, formatCount } from '../../format.ts';
 import type { ViewPeriod } from '../../shared/period.ts';
-import type { ApiResponse, WithOptional } from '../../../src/api/v1/client-types.ts';
+import type { ApiResponse } from '../../../src/api/v1/client-types.ts';
 
 export type RateSeries = Omit<ApiResponse<'listServices'>['series'][number], 'longestNs' | 'p50Ns' | 'p95Ns'>;
 
-export interface CallRates extends WithOptional<Omit<ApiResponse<'listServices'>, 'series'>, 'counted'> {
+export interface CallRates extends Omit<ApiResponse<'listServices'>, 'series'> {
   readonly series: readonly RateSeries[];
   /** From the response headers: whether part of the period is no longer stored. */
   readonly hasExpired?: boolean;

@@ -4,11 +4,10 @@ import { getLongJson, type QueryControl } from '../../long-query.ts';
 import type { ChartMark } from '../../charts/time-ticks.ts';
 import { truncateMiddle } from '../../format.ts';
 import { type CallRates, sumValues } from './rates.ts';
-import { buildServiceRatesRequest } from './fetch-rates.ts';
+import { serviceRatesPath } from './fetch-rates.ts';
 
 export function fetchVersionRates(name: string, period: QueryParameters, control: QueryControl): Promise<CallRates> {
-  const { path, service } = buildServiceRatesRequest(name);
-  return getLongJson<CallRates>(path, { ...period, service, by: 'version' }, control);
+  return getLongJson<CallRates>(serviceRatesPath, { ...period, service: name, by: 'version' }, control);
 }
 
 /** The times between which each version was running. `value` is the version. */

@@ -76,7 +76,7 @@ export const isReconnecting = signal(false);
 
 const retryDelayMs = 1_000;
 /** Errors that a retry cannot fix. */
-const permanentErrorCodes = ['bad-request', 'forbidden', 'unauthenticated', 'no-such-path'];
+const permanentErrorCodes = ['bad-request', 'forbidden', 'unauthenticated'];
 
 /**
  * Calls `onUpdate` until `abortSignal` is aborted, and reconnects if the connection drops. Rejects on a permanent

@@ -14,10 +14,10 @@ import { tokenVersion } from '../../token.ts';
 import { getChartPeriod, getListPeriod, ensureSpanCondition } from './search-period.ts';
 import type { TraceOverview, RankedTrace } from '../../../src/common/api-types.ts';
 import { getRootDurationNs } from './trace-duration.ts';
-import type { ApiResponse, WithOptional } from '../../../src/api/v1/client-types.ts';
+import type { ApiResponse } from '../../../src/api/v1/client-types.ts';
 
 /** The last line of a search response (docs/http.md). */
-export type PageTrailer = WithOptional<Omit<ApiResponse<'searchTraces'>, 'traces'>, 'truncated'>;
+export type PageTrailer = Omit<ApiResponse<'searchTraces'>, 'traces'>;
 
 export const hasExpiredGap = (trailer: PageTrailer | null): boolean =>
   trailer !== null && parseGapFields(trailer).some(isPermanentGap);

@@ -1,7 +1,7 @@
 /** The service and the operation by which a list identifies a trace. */
 import type { TraceOverview } from '../../../src/common/api-types.ts';
 
-/** Returns null if the trace has only log records, or lacks a root and comes from a node of version 1.1.0 or older. */
+/** Returns null if the trace has only log records. */
 export function getTraceLabel({
   root,
   longestSpan,

@@ -29,7 +29,7 @@ import type { ArchivedFile } from '../../../store/log/archive-record.ts';
 import { readLogStream } from '../../../store/log/log-stream.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { getBucketTlsOptions } from '../../client/credentials.ts';
-import { awaitReadBarrier } from '../../client/read-barrier.ts';
+import { fetchLinearizableOrStale } from '../../client/linearizable-read.ts';
 import { resolveDestination } from '../../destination.ts';
 import { formatRowCounts } from './row-counts.ts';
 import { LogDownload } from '../../client/log-download.ts';
@@ -51,7 +51,6 @@ export async function archiveNewSpans(url: string, location: string): Promise<vo
   const bar = new ProgressBar();
   const files: ArchivedFile[] = [];
   const describeRows = (): string => formatRowCounts(countRows(files, 'spans'), countRows(files, 'records'));
-  await awaitReadBarrier(url, 'the archive may lack recent spans');
   let afterIndex = await findResumeIndex(url, store);
   let [targetIndex, mode] = [Number.POSITIVE_INFINITY, ''];
   for (;;) {
@@ -78,11 +77,15 @@ export async function archiveNewSpans(url: string, location: string): Promise<vo
 }
 
 /**
- * Returns the log index after which this run starts, or null to start at the first entry. Throws ObjectStoreError if
- * the archive belongs to another cluster or writer.
+ * Returns the log index after which this run starts, or null to start at the first entry. Waits until the node has
+ * every committed entry. Throws ObjectStoreError if the archive belongs to another cluster or writer.
  */
 async function findResumeIndex(url: string, store: ObjectStore): Promise<LogIndex | null> {
-  const { base, entries } = await readLogStream(new LogDownload(url, null).chunks);
+  const { base, entries } = await fetchLinearizableOrStale(
+    '/api/v1/log',
+    (_, isLinearizable) => readLogStream(new LogDownload(url, null, { isLinearizable }).chunks),
+    'the archive may lack recent spans',
+  );
   // Start the iterator and stop it, or the request would stay open.
   for await (const _ of entries) break;
   const { lastArchivedIndex, incompleteKeys } = await surveyArchive(store);

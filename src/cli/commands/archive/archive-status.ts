@@ -59,7 +59,7 @@ export function mergeArchiveStatus(
   queriedStatus: ClusterStatus,
   reports: readonly ClusterStatus[],
 ): ArchiveStatus | null {
-  const { archive = null } = reports.find(({ id }) => id === queriedStatus.leader) ?? queriedStatus;
+  const { archive } = reports.find(({ id }) => id === queriedStatus.leader) ?? queriedStatus;
   if (archive === null) return null;
   const statuses = [queriedStatus, ...reports].flatMap((report) => report.archive ?? []);
   const faults = deduplicateFaults(statuses.flatMap((status) => status.faults ?? []));
@@ -74,9 +74,7 @@ export function mergeArchiveStatus(
 export function describeArchiveSettingsMismatch(reports: ReadonlyMap<string, ClusterStatus>): string {
   // The reports are in the order in which the nodes responded.
   const sortedReports = [...reports].toSorted(([a], [b]) => a.localeCompare(b));
-  const descriptions = sortedReports.flatMap(([id, { archive }]) =>
-    archive === undefined ? [] : [[id, formatArchiveSettings(archive)]],
-  );
+  const descriptions = sortedReports.map(([id, { archive }]) => [id, formatArchiveSettings(archive)]);
   return new Set(descriptions.map(([, text]) => text)).size < 2
     ? ''
     : `\n--archive differs between nodes: ${descriptions.map((text) => text.join(' ')).join('; ')} (set the same values on all nodes)`;

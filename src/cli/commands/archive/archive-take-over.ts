@@ -39,11 +39,6 @@ export const archiveTakeOver = defineClientCommand({
     const fetchPreview = async (): Promise<TakeOverPreview> =>
       (await fetchJson(url, `${takeOverPath}?acceptLoss=${acceptLoss}&inPlace=${inPlace}`, {
         shouldReportSkippedCells: !yes,
-      }).catch((error: unknown) => {
-        if (!hasErrorCode(error, 'no-such-path')) throw error;
-        throw new CommandError(
-          `the node at ${url} does not support archive takeover: upgrade all nodes to Quorate 0.10.0 or later`,
-        );
       })) as TakeOverPreview;
     const preview = await fetchPreview();
     if (preview.refusal !== null) throw new CommandError(`cannot take over the archive: ${preview.refusal}`);

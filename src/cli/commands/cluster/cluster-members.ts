@@ -102,7 +102,7 @@ async function changeMembership(
 
 /** Reports the spans that the cluster loses if this member is removed before it has replicated them. */
 async function warnOfUnreplicatedSpans(url: string, memberId: string): Promise<void> {
-  const { members, mode, unsettled: undrainedIds = [] } = await fetchClusterStatus(url);
+  const { members, mode, unsettled: undrainedIds } = await fetchClusterStatus(url);
   const member = members.find(({ id }) => id === memberId);
   if (member === undefined) return;
   const advice = 'Keep its data directory, and run `quorate export` to send them to the cluster.';

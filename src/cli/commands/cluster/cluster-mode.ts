@@ -54,7 +54,7 @@ async function waitForModeSwitch(url: string, targetModeEpoch: number): Promise<
     const status = await fetchClusterStatus(url);
     const pendingVoters = listVoterStatuses(status).filter(
       ({ id, connected, modeEpoch }) =>
-        connected && ((modeEpoch ?? 0) < targetModeEpoch || status.unsettled?.includes(id)),
+        connected && ((modeEpoch ?? 0) < targetModeEpoch || status.unsettled.includes(id)),
     );
     if (pendingVoters.length === 0 || status.modeEpoch > targetModeEpoch) return status;
     const line = pendingVoters
@@ -68,7 +68,7 @@ async function waitForModeSwitch(url: string, targetModeEpoch: number): Promise<
 
 /** Reports the members that are unreachable, or whose `--mode` flag is now outdated. */
 function formatSwitchOutcome(status: ClusterStatus, mode: Mode): string {
-  const { unsettled: undrainedIds = [] } = status;
+  const { unsettled: undrainedIds } = status;
   const members = listVoterStatuses(status);
   const disconnectedIds = members.filter(({ connected }) => !connected).map(({ id }) => id);
   const laggingIds = disconnectedIds.filter((id) => mode === 'ap' || undrainedIds.includes(id));

@@ -19,6 +19,7 @@ import {
 } from '../../client/cluster-api.ts';
 import { wasSessionWithheld } from '../../client/credentials.ts';
 import { ApiRequestError, reportSkippedCells } from '../../client/fetch-json.ts';
+import { UnsupportedServerError } from '../../client/server-version.ts';
 import { formatDocsCommand } from '../../command.ts';
 import { formatTable } from '../../output/table.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';
@@ -81,7 +82,7 @@ async function collectMemberReports(status: ClusterStatus): Promise<MemberReport
       // The policy alarm already explains why this node rejects requests.
       if (error instanceof ApiRequestError && status.policy?.conflicts.some(({ node }) => node === id) === true) return;
       errors.push(
-        error instanceof WrongNodeError
+        error instanceof WrongNodeError || error instanceof UnsupportedServerError
           ? error.message
           : error instanceof ApiRequestError && wasSessionWithheld(http)
             ? `failed to query ${id}: your session is not sent to ${http}, because the connection is unencrypted; run \`quorate login --url ${http}\`, or enable TLS on the nodes`
@@ -139,7 +140,7 @@ function formatLevelLimits(members: readonly MemberStatus[]): string {
 }
 
 /** Lists the spans that exist on only one disk. A disconnected node may have more than it last reported. */
-function renderUnreplicated({ mode, members, unsettled: undrainedIds = [] }: ClusterStatus): string {
+function renderUnreplicated({ mode, members, unsettled: undrainedIds }: ClusterStatus): string {
   const lines = members.flatMap((member) => {
     const { id, voter, connected, uncopied: backlog } = member;
     const text = formatUnreplicated(id, backlog);
@@ -158,14 +159,14 @@ function renderProblems(status: ClusterStatus, reports: ReadonlyMap<string, Clus
     const reason = reports.has(id) ? reports.get(id)?.waiting : waiting;
     return id === status.id || reason == null ? [] : [`${id} is not ready: ${reason}`];
   });
-  const links = [...reports.values()].flatMap(({ brokenLinks = [] }) => brokenLinks);
+  const links = [...reports.values()].flatMap(({ brokenLinks }) => brokenLinks);
   const linksByEnds = new Map(links.map((link) => [`${link.from} ${link.to}`, link]));
   const linkLines = [...linksByEnds.values()].map((link) => `broken link: ${describeBrokenLink(link)}`).toSorted();
   const lines = [...reasons, ...linkLines].map((line) => sanitizeForTerminal(line));
   return lines.length === 0 ? '' : `\n\n${lines.join('\n')}`;
 }
 
-function renderBackups({ backups = [] }: ClusterStatus): string {
+function renderBackups({ backups }: ClusterStatus): string {
   const lines = backups.map((backup) => {
     const { id, destination, first, last, endMs, atMs } = backup;
     const name = destination === undefined ? id : `${id} in ${formatBackupName(backup)}`;
@@ -175,7 +176,7 @@ function renderBackups({ backups = [] }: ClusterStatus): string {
   return lines.length === 0 ? '' : `\n\n${lines.join('\n')}`;
 }
 
-function renderPolicy({ policy, retentionPolicy, disagreements = [] }: ClusterStatus): string {
+function renderPolicy({ policy, retentionPolicy, disagreements }: ClusterStatus): string {
   const { settings = [], conflicts = [] } = policy ?? {};
   const recordedRetention = retentionPolicy?.settings.filter(({ version }) => version > 0) ?? [];
   const names = [...settings, ...recordedRetention].map(({ name, version }) => formatConfirmation(name, version));
@@ -216,7 +217,7 @@ function renderStatus(status: ClusterStatus, reports: ReadonlyMap<string, Cluste
   const packing = formatPacking(status.members.map(({ id }) => ({ id, packing: reports.get(id)?.packing ?? null })));
   const packingSection = packing === null ? '' : `\n\n${packing}`;
   const unreplicated = renderUnreplicated(status);
-  const retention = renderRetention(status.id, reports) + renderAlertRules(reports);
+  const retention = renderRetention(status, reports) + renderAlertRules(reports);
   const archive = mergeArchiveStatus(status, [...reports.values()]);
   const archiveSection =
     archive === null ? '' : `\n\n${formatArchiveStatus(archive)}${describeArchiveSettingsMismatch(reports)}`;
@@ -253,7 +254,7 @@ function formatMs(value: number | undefined): string {
   return value === undefined ? '-' : `${value < 10 ? value.toFixed(1) : value.toFixed(0)} ms`;
 }
 
-function formatFreeSpace({ freeBytes, totalBytes, level }: Required<ClusterStatus>['disk']): string {
+function formatFreeSpace({ freeBytes, totalBytes, level }: ClusterStatus['disk']): string {
   if (totalBytes === 0) return '-';
   const freeGiB = freeBytes / 2 ** 30;
   const size = freeGiB < 1 ? `${(1_024 * freeGiB).toFixed(0)} MiB` : `${freeGiB.toFixed(freeGiB < 100 ? 1 : 0)} GiB`;
@@ -263,29 +264,17 @@ function formatFreeSpace({ freeBytes, totalBytes, level }: Required<ClusterStatu
 
 /**
  * Returns the lines about retention and clock alarms, or '' if there are none.
- * @param queriedId the node at `--url`
+ * @param status that of the node at `--url`
  * @param reports the status of each node that responded, by node ID
  */
-function renderRetention(queriedId: string, reports: ReadonlyMap<string, ClusterStatus>): string {
-  const inForce = reports.get(queriedId)?.retentionPolicy;
-  // A node of an older release applies its own flags when it is the leader.
-  const descriptions = [...reports].flatMap(([id, { retention, retentionPolicy }]) => {
-    const applied = retentionPolicy === undefined ? retention : (inForce ?? retentionPolicy);
-    return applied == null ? [] : [{ id, text: formatRetention(applied) }];
-  });
-  const [firstDescription] = descriptions;
-  const areAllEqual = descriptions.every(({ text }) => text === firstDescription?.text);
-  const queriedRetention = reports.get(queriedId)?.retention;
+function renderRetention(status: ClusterStatus, reports: ReadonlyMap<string, ClusterStatus>): string {
+  const { retention, retentionPolicy } = status;
+  const inForce =
+    retentionPolicy ?? [...reports.values()].find((report) => report.retentionPolicy !== null)?.retentionPolicy;
+  const description = inForce == null ? null : formatRetention(inForce);
   const lines: string[] = [];
-  if (
-    firstDescription !== undefined &&
-    (!areAllEqual || firstDescription.text !== unlimitedRetention || (queriedRetention?.trimmedTo ?? 0) > 0)
-  ) {
-    const description = areAllEqual
-      ? firstDescription.text
-      : `${descriptions.map(({ id, text }) => `${id} ${text}`).join('; ')} (the leader's value applies; set the same value on all nodes)`;
-    lines.push(`retention: ${description}${queriedRetention === undefined ? '' : formatExpiry(queriedRetention)}`);
-  }
+  if (description !== null && (description !== unlimitedRetention || retention.trimmedTo > 0))
+    lines.push(`retention: ${description}${formatExpiry(retention)}`);
   for (const [id, { clockAlarm }] of reports) if (clockAlarm != null) lines.push(`clock alarm on ${id}: ${clockAlarm}`);
   return lines.map((line) => `\n\n${line}`).join('');
 }

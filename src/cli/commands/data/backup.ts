@@ -156,10 +156,6 @@ async function backUpOnce(backup: BackupWriter, options: Omit<BackupRunOptions, 
   const run = new BackupRun(backup, { ...options, onProgress: progress.show });
   try {
     await run.run().finally(() => progress.stop());
-    if (run.isJournalMissing)
-      printLine(
-        'This node runs Quorate 0.6.0 or earlier, so the backup may be missing legal holds and the list of archived files. Upgrade the node and back up again.',
-      );
     const [{ range }, { hasNewData, addedBytes }] = [backup.catalog, run.copier];
     const entries = `entries ${range?.first} to ${range?.last}`;
     if (range === null) printLine(`${url} has nothing to back up yet.`);

@@ -24,7 +24,7 @@ import { reindexSettings } from './reindex.ts';
 
 const maxAttempts = 10;
 const retryDelayMs = 1_000;
-const tenantsUnsupportedMessage = 'the cluster does not support tenants: upgrade it';
+const tenantsUnsupportedMessage = 'the server ignores tenants: set --url to a node or gateway';
 
 const exportSettings = defineSettings({
   ...reindexSettings,
@@ -117,7 +117,7 @@ class TenantSender {
   async #findTenantError(tenant: string): Promise<string | null> {
     if (!isSelected(tenant, this.#selectedTenants)) return `--tenant does not include "${tenant}"`;
     if (!this.#tenantErrors.has(tenant)) {
-      // Probe with an empty export, because an earlier release would store real spans in the default tenant.
+      // Probe with an empty export, because a Collector would forward real spans to the default tenant.
       const probe = await this.#sendExport({ tenant, signal: 'traces', request: new Uint8Array(0), count: 1 });
       this.#tenantErrors.set(tenant, probe.count === 0 ? null : probe.reason);
     }

@@ -140,14 +140,14 @@ function listNestedFiles(directory: string, visitedPaths: Set<string>): string[]
 }
 
 /**
- * Returns the ID of the target cluster, or null if the client lacks permission or a gateway serves several clusters.
+ * Returns the ID of the target cluster, or null if the client lacks permission, or the node does not know it yet.
  * Throws CommandError if no node responds.
  */
 async function fetchClusterId(url: string): Promise<string | null> {
   try {
-    return (await fetchClusterStatus(url)).clusterId ?? null;
+    return (await fetchClusterStatus(url)).clusterId;
   } catch (error) {
-    if (hasErrorCode(error, 'forbidden', 'no-such-path')) return null;
+    if (hasErrorCode(error, 'forbidden')) return null;
     throw error;
   }
 }

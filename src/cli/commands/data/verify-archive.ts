@@ -26,15 +26,11 @@ const emptyTotals = { files: 0, bytes: 0, faults: [] };
 /** Returns null if the cluster has no archive files. Throws CommandError if the cluster is unreachable. */
 export async function verifyArchive(url: string): Promise<ArchiveVerdict | null> {
   const status = await fetchClusterStatus(url);
-  const { archive = null } = status;
+  const { archive } = status;
   if (archive === null || (archive.files === 0 && archive.archivedTo === 0)) return null;
   const reports = await fetchMemberReports(url, status);
-  const reportsWithArchive = reports.filter((report) => report.status.archive?.place != null);
-  // Nodes that report `faults` also support verification.
-  const capableReport = reportsWithArchive.find((report) => report.status.archive?.faults !== undefined);
+  const capableReport = reports.find((report) => report.status.archive?.place != null);
   if (capableReport !== undefined) return verifyOnNode(capableReport.url, archive.bytes);
-  if (reportsWithArchive.length > 0)
-    return { ...emptyTotals, incomplete: 'a node running 0.7.0 or later is required', sound: false };
   // `holdsBack` means that archiving is active, so that spans do not expire until they are archived.
   if (archive.holdsBack) return { ...emptyTotals, incomplete: 'no reachable node runs with --archive', sound: false };
   return { ...emptyTotals, incomplete: 'archiving is stopped, and no reachable node runs with --archive', sound: true };

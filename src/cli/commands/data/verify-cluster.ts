@@ -7,10 +7,11 @@ import type { MemberStatus } from '../../../replication/membership/status.ts';
 import { fetchClusterStatus, fetchMemberStatus, WrongNodeError } from '../../client/cluster-api.ts';
 import { CommandError } from '../../command.ts';
 import { ApiRequestError, fetchJson, hasErrorCode } from '../../client/fetch-json.ts';
+import { UnsupportedServerError } from '../../client/server-version.ts';
 import { formatTable } from '../../output/table.ts';
-import type { ApiResponse, WithOptional } from '../../../api/v1/client-types.ts';
+import type { ApiResponse } from '../../../api/v1/client-types.ts';
 
-type NodeDigest = WithOptional<Omit<ApiResponse<'getDigest'>, 'index'>, 'rowsDigest'>;
+type NodeDigest = Omit<ApiResponse<'getDigest'>, 'index'>;
 interface NodeComparison {
   readonly id: string;
   readonly digest: NodeDigest | null;
@@ -129,7 +130,8 @@ async function fetchDigest(
       return { digest: await waitForDigest(http, path), fault: null };
     } catch (error) {
       if (!(error instanceof CommandError)) throw error;
-      if (error instanceof WrongNodeError) return { digest: null, fault: error.message };
+      if (error instanceof WrongNodeError || error instanceof UnsupportedServerError)
+        return { digest: null, fault: error.message };
       // Corruption is retried too, because a repair from another node takes only moments.
       const fault = `${hasErrorCode(error, 'damaged') ? corruptionPrefix : `${id} could not be compared`}: ${error.message}`;
       const minDeletedThrough = error instanceof ApiRequestError ? error.details.deletedThrough : undefined;
@@ -144,8 +146,8 @@ async function fetchDigest(
 }
 
 /**
- * Repeats the request for as long as the node reports that it is still scanning its trace index. Older nodes never
- * report this, so their scan must finish within one request. Throws CommandError.
+ * Repeats the request for as long as the node reports that it is still scanning its trace index. Throws
+ * CommandError.
  */
 async function waitForDigest(url: string, path: string): Promise<NodeDigest> {
   const idleTimeoutMs = limits.digestWaitMs + 2 * limits.readDeadlineMs;

@@ -5,7 +5,7 @@ import { limits } from '../../../common/limits.ts';
 import { defaultTenant, strictTenantsHeader, tenantHeader } from '../../../common/tenants.ts';
 import { readFlagFile } from '../../../config/settings.ts';
 import { Visibility } from '../../../query/visibility.ts';
-import { createGap, getReportedGaps } from '../../../service/deletion/gaps.ts';
+import { createGap } from '../../../service/deletion/gaps.ts';
 import { TraceIdList } from '../../../service/trace-id-list.ts';
 import { decodeDeletions } from '../../../store/log/deletion-list.ts';
 import { hasTrace, toTraceSet } from '../../../store/tombstone-set.ts';
@@ -50,7 +50,7 @@ export async function addBackupMatches(
   );
   const tenants = getSelectedTenants() === null ? undefined : new Set(searches.keys());
   const visibility = tenants === undefined ? Visibility.all : Visibility.forClient({ services: null, tenants });
-  let gaps = clusterSearches.flatMap(({ preview }) => getReportedGaps(preview));
+  let gaps = clusterSearches.flatMap(({ preview }) => preview.gaps);
   const matches: BackupMatch[] = [];
   for (const location of locations) {
     const { id, range, result } = await readBackup(location, async (backup, progress) => ({

@@ -84,14 +84,14 @@ function formatDeletionList(deletions: readonly Deletion[]): string {
 function formatUnpurgedLocations({ nodes, archive, backups }: Deletion): string {
   const unpurgedLocations = nodes.filter(({ state }) => state !== 'clean').map(({ id }) => id);
   if (archive?.sinceMs === null) unpurgedLocations.push('archive');
-  for (const backup of backups ?? [])
+  for (const backup of backups)
     if (!backup.isPurged) unpurgedLocations.push(`backup ${sanitizeForTerminal(formatBackupName(backup))}`);
   if (unpurgedLocations.length > 0) return unpurgedLocations.join(', ');
-  return (backups ?? []).length === 0 ? 'nowhere (no backup is tracked)' : 'nowhere';
+  return backups.length === 0 ? 'nowhere (no backup is tracked)' : 'nowhere';
 }
 
 function formatDeletion(deletion: Deletion): string {
-  const { traces, spans, by, ticket, atMs, nodes, archive, backups = [], cell } = deletion;
+  const { traces, spans, by, ticket, atMs, nodes, archive, backups, cell } = deletion;
   const cellSuffix = cell === undefined ? '' : ` in cell ${sanitizeForTerminal(cell)}`;
   const attribution = `${by === null ? '' : ` by ${sanitizeForTerminal(by)}`} on ${formatLocalTime(atMs).slice(0, 16)}${ticket === null ? '' : ` (${sanitizeForTerminal(ticket)})`}`;
   const locations = groupByPurgeState(nodes);

@@ -23,8 +23,6 @@ export interface ExportDownload extends OutputFormat {
   /** Null for stdout. */
   readonly output: string | null;
   readonly bom: boolean;
-  /** Stands in if the server does not report its own. */
-  readonly requestedScope: ReportScope;
 }
 
 interface Sink {
@@ -42,18 +40,14 @@ class ClosedPipeError extends Error {}
 
 /** Throws CommandError. */
 export async function saveExport(download: ExportDownload): Promise<void> {
-  const { output, requestedScope } = download;
+  const { output } = download;
   const stdout = { write: writeToStdout, finish: () => Promise.resolve() };
   try {
-    const { rows, scope = requestedScope } = await (output === null
-      ? receive(download, stdout)
-      : saveToFile(download, output));
+    const { rows, scope } = await (output === null ? receive(download, stdout) : saveToFile(download, output));
     process.stderr.write(
       `Exported ${pluralize(rows, getRowName(download))} ${sanitizeForTerminal(describeScope(scope))}${output === null ? '' : ` into ${output}`}.\n`,
     );
   } catch (error) {
-    if (hasErrorCode(error, 'no-such-path'))
-      throw new CommandError(`the server at ${download.url} runs a version that cannot export: upgrade it`);
     // The reader, such as `head`, has what it wants.
     if (!(error instanceof ClosedPipeError)) throw error;
   }
@@ -138,8 +132,6 @@ async function receive(download: ExportDownload, { write, finish }: Sink): Promi
       async ({ data, base64, progress }) => {
         if (showsProgress) bar.show(pluralize(progress.rows, getRowName(download)), progress.fraction, 1);
         if ((data ?? base64) === undefined || state.isInterrupted) return;
-        if (format === 'xlsx' && base64 === undefined)
-          throw new CommandError(`the server at ${url} runs a version that cannot export xlsx: upgrade it`);
         const prefix = bom && !state.hasData ? byteOrderMark : '';
         state.hasData = true;
         await write(base64 === undefined ? prefix + data : Buffer.from(base64, 'base64'));

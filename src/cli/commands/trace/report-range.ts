@@ -73,11 +73,3 @@ export function resolveReportRange(settings: ResolvedSettings<typeof reportRange
 /** Converts a bound of a `ReportRange` to milliseconds since the Unix epoch. */
 export const toBoundMs = (bound: string): number =>
   /^\d+$/.test(bound) ? Number(BigInt(bound) / nsPerMs) : Date.parse(bound);
-
-/** Returns what the flags ask for. It stands in for the scope that a server up to release 1.1.0 does not report. */
-export const toRequestedScope = ({ timeZone, from, to }: ReportRange): ReportScope => ({
-  fromMs: from === null ? null : toBoundMs(from),
-  toMs: to === null ? null : toBoundMs(to),
-  step: null,
-  timeZone,
-});

@@ -3,7 +3,6 @@ import { connectionSettings, jsonSetting } from '../../../config/client-flags.ts
 import { formatDurationFlag, parseDurationMs } from '../../../config/flag-values.ts';
 import { formatCountAccuracy, formatDuration } from '../../../common/format.ts';
 import { mergeDurations, computeQuantileNs } from '../../../common/duration-histogram.ts';
-import { canBePathParameter } from '../../../common/path-parameters.ts';
 import { defineSettings } from '../../../config/settings.ts';
 import { defineClientCommand } from '../../client/client-command.ts';
 import { fetchStatistics } from '../../client/fetch-statistics.ts';
@@ -20,19 +19,10 @@ import { formatTable } from '../../output/table.ts';
 import { sanitizeForTerminal, truncateToWidth, formatJsonLine } from '../../output/terminal-text.ts';
 import { formatErrorRate, incompleteCountsHint } from './trace-groups.ts';
 import { formatQueryString } from '../../client/trace-pages.ts';
-import type { ApiResponse, WithOptional } from '../../../api/v1/client-types.ts';
+import type { ApiResponse } from '../../../api/v1/client-types.ts';
 
-/** The response of `GET /api/v1/services` and `/api/v1/services/NAME/red`. Nodes before 0.4.0 omit some fields. */
-interface RedMetricsResponse extends WithOptional<
-  Omit<ApiResponse<'listServices'>, 'series'>,
-  'counted' | 'summarisedFrom'
-> {
-  readonly series: readonly Series[];
-}
-type Series = WithOptional<
-  ApiResponse<'listServices'>['series'][number],
-  'fineDurations' | 'longestNs' | 'p50Ns' | 'p95Ns'
->;
+type RedMetricsResponse = ApiResponse<'listServices'>;
+type Series = RedMetricsResponse['series'][number];
 
 /** The width of a row, excluding the name and the sparkline. */
 const statisticsWidth = 48;
@@ -64,13 +54,7 @@ export const servicesCommand = defineClientCommand({
       to: new Date(nowMs).toISOString(),
     });
     const { body, isPartial } = await fetchStatistics<RedMetricsResponse>(url, buildRequestPath(name, parameters));
-    const {
-      stepMs,
-      series,
-      more: hasMoreNames,
-      counted: countAccuracy = 'all',
-      summarisedFrom: countedFromMs = null,
-    } = body;
+    const { stepMs, series, more: hasMoreNames, counted: countAccuracy, summarisedFrom: countedFromMs } = body;
     const rows = series.map((item) => summarizeSeries(item, lookbackMs)).toSorted((a, b) => b.calls - a.calls);
     if (json) {
       const rowsKey = name === null ? 'services' : 'operations';
@@ -121,7 +105,7 @@ function summarizeSeries(
   { name, kind, calls: callsPerStep, errors: errorsPerStep, fineDurations }: Series,
   lookbackMs: number,
 ): SeriesSummary {
-  const histogram = mergeDurations(fineDurations ?? []);
+  const histogram = mergeDurations(fineDurations);
   const callCount = sumNumbers(callsPerStep);
   return {
     name,
@@ -165,8 +149,5 @@ function formatRate(perSecond: number): string {
 /** A null `service` selects all services. `queryString` must start with `?`. */
 function buildRequestPath(service: string | null, queryString: string): string {
   if (service === null) return `/api/v1/services${queryString}`;
-  // Prefer the route that older servers have too. `fetch` would resolve the segments `.` and `..`, even if encoded.
-  return canBePathParameter(service) && service !== '.' && service !== '..'
-    ? `/api/v1/services/${encodeURIComponent(service)}/red${queryString}`
-    : `/api/v1/services/red${queryString}&service=${encodeURIComponent(service)}`;
+  return `/api/v1/services/red${queryString}&service=${encodeURIComponent(service)}`;
 }

@@ -10,7 +10,7 @@ import { tableFormats } from '../../../common/export-stream.ts';
 import { pluralize } from '../../../common/format.ts';
 import { limits } from '../../../common/limits.ts';
 import { measureSyntax } from '../../../common/measures.ts';
-import { describeScope } from '../../../common/report-scope.ts';
+import { describeScope, type ReportScope } from '../../../common/report-scope.ts';
 import { formatWallTime, formatZonedIsoTime } from '../../../common/time-zone.ts';
 import { dayMs } from '../../../common/units.ts';
 import { connectionSettings } from '../../../config/client-flags.ts';
@@ -38,7 +38,7 @@ import {
   archiveReportSetting,
   exportFileSettings,
 } from './query-settings.ts';
-import { type ReportRange, resolveReportRange, toRequestedScope, reportRangeSettings } from './report-range.ts';
+import { resolveReportRange, reportRangeSettings } from './report-range.ts';
 
 const parseSingleValue = (text: string): string | InvalidValue =>
   hasSeparator(text) ? new InvalidValue('must be a single value') : text;
@@ -149,18 +149,16 @@ async function printAggregate(q: string, settings: ClientSettings<typeof aggrega
     const file = resolveOutputFormat({ output, bom, format: settings.format === 'csv' ? 'csv' : null }, tableFormats);
     if (file.format !== 'csv') query.set('format', file.format);
     const path = `/api/v1/export/groups?${query.toString()}`;
-    return saveExport({ ...file, url, path, output, bom, requestedScope: toRequestedScope(range) });
+    return saveExport({ ...file, url, path, output, bom });
   }
   query.set('limit', String(limit));
-  const { body: response, gaps } = await fetchLongQuery<AggregateResponse>(
+  const { body: response, gaps } = await fetchLongQuery<AggregateResponse & { readonly scope: ReportScope }>(
     url,
     `/api/v1/aggregate?${query.toString()}`,
   );
-  const hasFixedSteps = response.timeZone === undefined && (response.stepMs ?? 0) >= dayMs;
   const notes = [
-    describeMeasuredSpans(response, range),
+    `Measured ${pluralize(response.total.spans, 'span')} ${describeScope(response.scope)}.`,
     ...listAggregateNotes(response, (ms) => formatWallTime(timeZone, ms)),
-    ...(hasFixedSteps ? ['The steps are not calendar days, because the server runs an older version.'] : []),
   ].map((note) => `${sanitizeForTerminal(note)}\n`);
   const format = settings.json ? 'json' : settings.format;
   if (format === 'table') await printAll([renderTable(response, timeZone), ...notes]);
@@ -178,14 +176,6 @@ function renderTable(response: AggregateResponse, timeZone: string): string {
     row.map((cell) => sanitizeForTerminal(cell)),
   );
   return `${formatTable(header, rows)}\n\n`;
-}
-
-function describeMeasuredSpans({ scope, total, fromMs, toMs, stepMs }: AggregateResponse, range: ReportRange): string {
-  const requested = toRequestedScope(range);
-  // The first step can start before the time range.
-  const startMs = stepMs === null ? fromMs : requested.fromMs && Math.max(fromMs, requested.fromMs);
-  const text = describeScope(scope ?? { ...requested, fromMs: startMs, toMs });
-  return `Measured ${pluralize(total.spans, 'span')} ${text}.`;
 }
 
 /** A file receives the values unchanged, but a terminal must not interpret their control characters. */

@@ -7,7 +7,7 @@ import { connectionSettings } from '../../../config/client-flags.ts';
 import { parseCount, createBooleanSetting, createFileSetting } from '../../../config/flag-values.ts';
 import { formatTraceNotFound } from '../../client/fetch-trace.ts';
 import { pluralize } from '../../../common/format.ts';
-import { getReportedGaps, summarizeGaps } from '../../../service/deletion/gaps.ts';
+import { summarizeGaps } from '../../../service/deletion/gaps.ts';
 import { ConfigError, InvalidValue, defineSettings } from '../../../config/settings.ts';
 import type { DeletionPreviewChunk, DeletionPreview, DeletionGap, DeletionResult } from '../../../common/api-types.ts';
 import { limits } from '../../../common/limits.ts';
@@ -169,20 +169,13 @@ async function deleteById(traceId: string, settings: DeleteSettings): Promise<vo
   const { url, ticket } = settings;
   const scope = await resolveScope(settings);
   const gaps = [...scope.gaps];
-  // Only a server older than 0.7.0 responds with 404.
-  const notFoundMessage = formatTraceNotFound(traceId);
   const body = { traceId, ...(ticket === null ? {} : { ticket }) };
   await deleteInEach(
     scope.tenants.map((tenant) => ({ tenant })),
     async ({ tenant }) => {
-      const result = (await fetchJson(url, deletionsPath, {
-        ...createRequestOptions(tenant, body),
-        notFoundMessage,
-      })) as DeletionResult;
-      // An older server does not report gaps, so `getReportedGaps` assumes one. That assumption is needless if there is
-      // no archive, because a deletion by ID then has no gaps.
-      gaps.push(...(result.archive === null ? (result.gaps ?? []) : getReportedGaps(result)));
-      if (result.found ?? result.spans > 0) printResult(result, gaps);
+      const result = (await fetchJson(url, deletionsPath, createRequestOptions(tenant, body))) as DeletionResult;
+      gaps.push(...result.gaps);
+      if (result.found === true) printResult(result, gaps);
       else
         process.stdout.write(
           `Trace ${traceId} was not found${formatScopePhrase(result)}. Its ID was recorded as deletion ${result.deletion}, so the trace will be purged from backups and its new spans will be rejected. If you expected it to exist, check the ID.\n`,
@@ -221,7 +214,7 @@ async function deleteWhere(condition: string, settings: DeleteSettings): Promise
       path,
       createRequestOptions(tenant, traceIds.bytes),
     )) as DeletionResult;
-    gaps.push(...getReportedGaps(result));
+    gaps.push(...result.gaps);
     printResult(result, gaps);
   });
   printGaps(gaps.filter((gap) => !printedMessages.has(formatGap(gap))));
@@ -241,7 +234,7 @@ async function searchBackups(
   startMs: number,
 ) {
   const { url, backup: locations, 'redact-key-file': keyPath, 'all-tenants': allTenants } = settings;
-  if (locations === null) return { searches, gaps: searches.flatMap(({ preview }) => getReportedGaps(preview)) };
+  if (locations === null) return { searches, gaps: searches.flatMap(({ preview }) => preview.gaps) };
   // Loaded on demand, because it includes the query engine.
   const { addBackupMatches } = await import('./backup-matches.ts');
   const body = createSearchBody(condition, settings);

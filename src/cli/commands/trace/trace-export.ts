@@ -17,7 +17,7 @@ import {
   archiveReportSetting,
   exportFileSettings,
 } from './query-settings.ts';
-import { resolveReportRange, reportRangeSettings, toRequestedScope } from './report-range.ts';
+import { resolveReportRange, reportRangeSettings } from './report-range.ts';
 
 const traceExportSettings = defineSettings({
   columns: {
@@ -79,6 +79,5 @@ async function exportSpans(q: string, settings: ClientSettings<typeof traceExpor
     bom,
     format,
     isGzipped,
-    requestedScope: toRequestedScope(range),
   });
 }

@@ -121,7 +121,7 @@ async function compareWithBaseline(url: string, trace: Uint8Array, consistency: 
     );
     return `${sanitizeForTerminal(`${service} ${name}`)} was ${percentileRank}.`;
   } catch {
-    // Nodes older than 0.4.0 lack this route.
+    // The trace is useful without the comparison.
     return null;
   }
 }

@@ -10,9 +10,9 @@ import { printAll } from '../../output/print.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 import { formatRowCounts } from '../archive/row-counts.ts';
 import { parseTraceIdArgument, traceIdArgs } from './trace-id-argument.ts';
-import type { ApiResponse, WithOptional } from '../../../api/v1/client-types.ts';
+import type { ApiResponse } from '../../../api/v1/client-types.ts';
 
-type ProofResponse = WithOptional<ApiResponse<'proveTrace'>, 'unprovenRecords' | 'skippedFiles'>;
+type ProofResponse = ApiResponse<'proveTrace'>;
 
 export const traceProve = defineClientCommand({
   command: 'prove <trace-id>',

@@ -169,24 +169,12 @@ test('a cluster whose log has diverged from the backup after a restore still pur
   expect((await runCli(['restore', '--from', backup, '--data', join(directory, 'earlier-again')])).code).toBe(0);
 });
 
-test('backs up a node whose release does not support deletions', async () => {
-  const proxy = createServer((request, response) => {
-    // An older node treats these routes like any other unknown route.
-    const isNew = /^\/api\/v1\/(?:deletions\/traces|backups|log\/markers)/.test(request.url ?? '');
-    forward(request, response, isNew ? { path: '/api/v1/unknown' } : {});
-  });
-  await once(proxy.listen(0, '127.0.0.1'), 'listening');
-  onTestFinished(() => void proxy.close());
-  const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
-  expect(await runCli(['backup', '--url', url, '--to', join(directory, 'old-release')])).toMatchObject({ code: 0 });
-});
-
 test.each(['backup', 'archive write'])('%s fails if the node had no leader before the copy', async (command) => {
   // The node regains its leader only once its log has been requested, so the copy may be stale.
   let hasLeader = false;
   const proxy = createServer((request, response) => {
     const { url: path = '' } = request;
-    hasLeader ||= path.startsWith('/api/v1/log');
+    hasLeader ||= path.startsWith('/api/v1/log') && !path.includes('linearizable');
     if (!hasLeader && path.includes('linearizable'))
       response
         .writeHead(503, { 'content-type': 'application/json' })

@@ -25,6 +25,7 @@ import { encodeExportResponse } from '../../../../src/otlp/responses.ts';
 import { deepTest } from '../../../support/depth.ts';
 import { createCleanEnvironment, quorateExecutable, runCli } from '../../run-quorate.ts';
 import { createTestDirectory } from '../../../support/fixtures.ts';
+import { withVersion } from '../../mock-version.ts';
 
 const directory = createTestDirectory('import', afterAll);
 let stateDirectory: string;
@@ -48,23 +49,25 @@ async function startMockCluster(
   clusterId = 'c1',
 ): Promise<MockCluster> {
   const exports: string[][] = [];
-  const server = createServer((request, response) => {
-    const chunks: Buffer[] = [];
-    request.on('data', (chunk: Buffer) => chunks.push(chunk));
-    request.on('end', () => {
-      if (request.url === '/api/v1/cluster') return response.end(JSON.stringify({ clusterId }));
-      if (request.url === '/api/v1/tenants') return response.end(JSON.stringify({ selected: ['default'] }));
-      const status = getStatus(exports.length);
-      const names = decodeTrace(Buffer.concat(chunks)).map(({ name }) => name);
-      exports.push(status === 200 ? names : []);
-      if (status === null) return response;
-      const isOdd = names.includes('odd');
-      response.writeHead(status, { 'content-type': 'application/x-protobuf' });
-      return response.end(
-        encodeExportResponse('protobuf', { rejectedSpans: isOdd ? 1 : 0, message: isOdd ? 'span 7: it is odd' : '' }),
-      );
-    });
-  });
+  const server = createServer(
+    withVersion((request, response) => {
+      const chunks: Buffer[] = [];
+      request.on('data', (chunk: Buffer) => chunks.push(chunk));
+      request.on('end', () => {
+        if (request.url === '/api/v1/cluster') return response.end(JSON.stringify({ clusterId }));
+        if (request.url === '/api/v1/tenants') return response.end(JSON.stringify({ selected: ['default'] }));
+        const status = getStatus(exports.length);
+        const names = decodeTrace(Buffer.concat(chunks)).map(({ name }) => name);
+        exports.push(status === 200 ? names : []);
+        if (status === null) return response;
+        const isOdd = names.includes('odd');
+        response.writeHead(status, { 'content-type': 'application/x-protobuf' });
+        return response.end(
+          encodeExportResponse('protobuf', { rejectedSpans: isOdd ? 1 : 0, message: isOdd ? 'span 7: it is odd' : '' }),
+        );
+      });
+    }),
+  );
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
   onTestFinished(() => server.close().closeAllConnections());

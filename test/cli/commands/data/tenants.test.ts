@@ -130,16 +130,16 @@ for (const [client, flags, owners] of [
     expect(await listOwners(target)).toEqual(owners);
   });
 
-deepTest('`export` sends only the default tenant to an earlier release', async () => {
+deepTest('`export` sends only the default tenant to a server that ignores tenants', async () => {
   const member = await FakeMember.start('n1');
   onTestFinished(() => member.stop());
   const receivedTenants = new Set<unknown>();
-  member.onRequest = ({ headers }, response) => {
-    if (headers['content-length'] !== '0') receivedTenants.add(headers['x-scope-orgid']);
+  member.onRequest = ({ method, headers }, response) => {
+    if (method === 'POST' && headers['content-length'] !== '0') receivedTenants.add(headers['x-scope-orgid']);
     response.writeHead(200, { 'content-type': 'application/x-protobuf' }).end();
   };
   const { code, stderr } = await runAs('ops', member.url, 'export', '--data', dataDir);
-  expect([code, stderr]).toEqual([1, expect.stringContaining('does not support tenants')]);
+  expect([code, stderr]).toEqual([1, expect.stringContaining('ignores tenants')]);
   expect([...receivedTenants]).toEqual(['default']);
 });
 

@@ -3,6 +3,7 @@ import { createServer, type Server } from 'node:http';
 import { afterEach, expect, it, onTestFinished } from 'vitest';
 import { compareCluster, renderClusterVerdict } from '../../../../src/cli/commands/data/verify-cluster.ts';
 import { limits } from '../../../../src/common/limits.ts';
+import { withVersion } from '../../mock-version.ts';
 
 const servers: Server[] = [];
 const requestedPaths: string[] = [];
@@ -53,22 +54,26 @@ async function startMockCluster(
     }
     const queue = Array.isArray(script) ? [...script] : [script];
     let remainingRejections = rejections;
-    const server = createServer((request, response) => {
-      requestedPaths.push(request.url ?? '');
-      const isStatus = request.url === '/api/v1/cluster';
-      const isRejected = !isStatus && remainingRejections > 0;
-      if (!isStatus) remainingRejections -= 1;
-      const scripted = isStatus || isRejected || queue.length === 1 ? queue[0] : queue.shift();
-      const body = isStatus
-        ? { id: `n${index + 1}`, clusterId: 'c1', appliedIndex: 9, members: [...urls.map(createMember), nonMember] }
-        : isRejected
-          ? { error: { code: 'not-ready', message: 'not yet' } }
-          : scripted;
-      if (body === 'no response') return;
-      const isUnavailable = isRejected || [computing, hungScan, damaged, purged].some((error) => error === body);
-      response.writeHead(isUnavailable ? 503 : body === forbidden ? 403 : 200, { 'content-type': 'application/json' });
-      response.end(JSON.stringify(body));
-    });
+    const server = createServer(
+      withVersion((request, response) => {
+        requestedPaths.push(request.url ?? '');
+        const isStatus = request.url === '/api/v1/cluster';
+        const isRejected = !isStatus && remainingRejections > 0;
+        if (!isStatus) remainingRejections -= 1;
+        const scripted = isStatus || isRejected || queue.length === 1 ? queue[0] : queue.shift();
+        const body = isStatus
+          ? { id: `n${index + 1}`, clusterId: 'c1', appliedIndex: 9, members: [...urls.map(createMember), nonMember] }
+          : isRejected
+            ? { error: { code: 'not-ready', message: 'not yet' } }
+            : scripted;
+        if (body === 'no response') return;
+        const isUnavailable = isRejected || [computing, hungScan, damaged, purged].some((error) => error === body);
+        response.writeHead(isUnavailable ? 503 : body === forbidden ? 403 : 200, {
+          'content-type': 'application/json',
+        });
+        response.end(JSON.stringify(body));
+      }),
+    );
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     const address = server.address();
     urls.push(`http://127.0.0.1:${typeof address === 'object' ? address?.port : 0}`);
@@ -125,8 +130,11 @@ it('compares rollups only if all nodes use the same rollup version', async () =>
     expect.stringContaining('index differs'),
     null,
   ]);
-  // An older version, a newer version, and a node that is still building its rollups.
-  for (const incomparable of [digest, { ...digest, rowsDigest: '2-cc' }, { ...digest, rowsDigest: null }])
+  // Another format, and a node that is still building its rollups.
+  for (const incomparable of [
+    { ...digest, rowsDigest: '2-cc' },
+    { ...digest, rowsDigest: null },
+  ])
     expect(await compareDigests([digestB, incomparable, digestA])).toEqual([null, null, null]);
 });
 

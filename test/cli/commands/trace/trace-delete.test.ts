@@ -6,6 +6,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { createGap } from '../../../../src/service/deletion/gaps.ts';
 import type { Deletion, DeletionResult } from '../../../../src/common/api-types.ts';
 import { type CliResult, runCli } from '../../run-quorate.ts';
+import { withVersion } from '../../mock-version.ts';
 
 const ids = ['4bf92f3577b34da6a3ce929d0e0e4736', '4bf92f3577b34da6a3ce929d0e0e4737'];
 const deletedMs = Date.UTC(2026, 10, 25, 13, 52);
@@ -35,7 +36,7 @@ beforeEach(async () => {
   result = { ...deletion, gaps: [] };
   const totals = { traces: 2, spans: 4_870, matching: 3, uncopied: [], gaps: [] };
   searchLines = [{ ...totals, traceIds: ids, searchedTo: null }, totals];
-  server = createServer((request, response) => void handleRequest(request, response));
+  server = createServer(withVersion((request, response) => void handleRequest(request, response)));
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 });
@@ -100,7 +101,6 @@ describe('quorate trace delete', () => {
     ['no match', where, 0, [], [], 0, /nothing to delete/, false],
     ['no match in a time range', where, 0, [range], [], 0, /in this time range\.\nNote: Only/, false],
     ['no match in an incomplete search', where, 0, [unreadable], [], 1, /was incomplete\.\nIncomplete/, false],
-    ['no match on an older server that omits `gaps`', where, 0, undefined, [], 1, /older than/, false],
     ['an incomplete dry run', where, 2, [unreadable], [], 1, /Incomplete \(cell b\): a\.parquet/, false],
     ['an incomplete search', confirmed, 2, [unreadable], [], 1, /a\.parquet.*were deleted\. Run/s, true],
     ['a node that is down', confirmed, 2, [], [down], 0, /Note: Not connected: n3/, true],
@@ -126,7 +126,7 @@ describe('quorate trace delete', () => {
   });
 
   it('reports that it recorded the ID of a trace without spans', async () => {
-    result = { ...result, traces: 1, spans: 0 };
+    result = { ...result, traces: 1, spans: 0, found: false };
     const { code, stdout } = await runQuorate('trace', 'delete', ids[0] ?? '');
     expect([code, stdout]).toEqual([0, expect.stringMatching(/was not found.* recorded as deletion 17/)]);
   });

@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { deepTest, sampleCases } from '../../../support/depth.ts';
 import { createCleanEnvironment, type CliResult, quorateExecutable, runCli } from '../../run-quorate.ts';
+import { withVersion } from '../../mock-version.ts';
 
 const startMs = Date.UTC(2026, 10, 25, 13, 52, 7, 123);
 const toNanos = (ms: number): string => `${ms}000000`;
@@ -58,14 +59,16 @@ async function startMockNode(
 ): Promise<{ url: string; requests: string[] }> {
   const requests: string[] = [];
   const remainingPages = [...pages];
-  server = createServer((request, response) => {
-    const { pathname, search } = new URL(request.url ?? '', 'http://node');
-    const route = routes[pathname];
-    if (pathname !== '/api/v1/traces/histogram') requests.push(pathname + decodeURIComponent(search));
-    if (route !== undefined) route(response);
-    else if (pathname === '/api/v1/traces') remainingPages.shift()?.(response);
-    else respondWithJson(404, { error: { code: 'not-found', message: 'unknown' } })(response);
-  });
+  server = createServer(
+    withVersion((request, response) => {
+      const { pathname, search } = new URL(request.url ?? '', 'http://node');
+      const route = routes[pathname];
+      if (pathname !== '/api/v1/traces/histogram') requests.push(pathname + decodeURIComponent(search));
+      if (route !== undefined) route(response);
+      else if (pathname === '/api/v1/traces') remainingPages.shift()?.(response);
+      else respondWithJson(404, { error: { code: 'not-found', message: 'unknown' } })(response);
+    }),
+  );
   await new Promise<void>((resolve) => server?.listen(0, '127.0.0.1', resolve));
   return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, requests };
 }
@@ -373,23 +376,24 @@ elm         9000   <0.1%  50.0 ms   100 ms   150 ms  ▇█
 });
 
 describe('quorate services', () => {
-  /** Returns a histogram with `calls` calls that each took about 2^`exponent` ms. Bucket 20 is 2^20 ns, or 1.05 ms. */
-  const createBuckets = (exponent: number, calls: number): number[] => [...Array<number>(20 + exponent).fill(0), calls];
   const series = [
-    // Nodes before version 0.4.0 omit `fineDurations`, the high-resolution histograms.
-    { name: 'cart', calls: [0, 36], errors: [0, 0], durations: [[], createBuckets(0, 36)] },
+    {
+      name: 'cart',
+      calls: [0, 36],
+      errors: [0, 0],
+      fineDurations: [null, { longestNs: 1_048_576, buckets: [336], counts: [36] }],
+    },
     {
       name: 'check\u001B[31mout',
       calls: [3_600, 36_000],
       errors: [0, 396],
-      durations: [createBuckets(1, 3_600), createBuckets(2, 36_000)],
       fineDurations: [
         { longestNs: 1_500_000, buckets: [336], counts: [3_600] },
         { longestNs: 3_200_000, buckets: [340, 352], counts: [30_000, 6_000] },
       ],
     },
   ];
-  const respond = respondWithJson(200, { fromMs: 0, stepMs: 60_000, series });
+  const respond = respondWithJson(200, { fromMs: 0, stepMs: 60_000, series, counted: 'all', summarisedFrom: null });
 
   it('prints rates, errors and durations, with the busiest service first', async () => {
     const { url, requests } = await startMockNode([], { '/api/v1/services': respond });
@@ -404,9 +408,9 @@ cart         0.01       -  1.05 ms  1.05 ms  1.05 ms   █
   });
 
   deepTest('prints the operations of one service as JSON', async () => {
-    const { url, requests } = await startMockNode([], { '/api/v1/services/a%2Fb/red': respond });
+    const { url, requests } = await startMockNode([], { '/api/v1/services/red': respond });
     const { stdout } = await runCli(['services', 'a/b', '--json', '--last', '2h', '--url', url]);
-    expect(requests[0]).toContain('?by=operation&from=');
+    expect(requests[0]).toMatch(/\?by=operation&from=.*&service=a\/b/);
     expect(JSON.parse(stdout)).toMatchObject({ lastMs: 7_200_000, operations: [{ calls: 39_600 }, { name: 'cart' }] });
   });
 });

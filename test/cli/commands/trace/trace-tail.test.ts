@@ -5,6 +5,7 @@ import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
 import { createCleanEnvironment, quorateExecutable } from '../../run-quorate.ts';
+import { withVersion } from '../../mock-version.ts';
 
 const servers: Server[] = [];
 afterEach(() => {
@@ -28,20 +29,22 @@ const createTrace = (name: string): object => ({
 async function startMockNode(id: string, messages: readonly object[], { disconnects }: { disconnects: boolean }) {
   const members: { id: string; http: string }[] = [];
   const requests: string[] = [];
-  const server = createServer((request, response) => {
-    if (request.url === '/api/v1/cluster') {
-      response.end(JSON.stringify({ id, members }));
-      return;
-    }
-    requests.push(request.url ?? '');
-    response.writeHead(200, { 'content-type': 'text/event-stream' });
-    response.write('retry: 1000\nid: e-1\n\n');
-    for (const [index, message] of messages.entries())
-      response.write(`id: e-${index + 2}\ndata: ${JSON.stringify(message)}\n\n`);
-    // Node.js coalesces the writes of one tick, so close the socket only after they are flushed.
-    if (disconnects) setImmediate(() => response.socket?.destroySoon());
-    if (disconnects) server.close();
-  });
+  const server = createServer(
+    withVersion((request, response) => {
+      if (request.url === '/api/v1/cluster') {
+        response.end(JSON.stringify({ id, members }));
+        return;
+      }
+      requests.push(request.url ?? '');
+      response.writeHead(200, { 'content-type': 'text/event-stream' });
+      response.write('retry: 1000\nid: e-1\n\n');
+      for (const [index, message] of messages.entries())
+        response.write(`id: e-${index + 2}\ndata: ${JSON.stringify(message)}\n\n`);
+      // Node.js coalesces the writes of one tick, so close the socket only after they are flushed.
+      if (disconnects) setImmediate(() => response.socket?.destroySoon());
+      if (disconnects) server.close();
+    }),
+  );
   servers.push(server.listen(0, '127.0.0.1'));
   await once(server, 'listening');
   return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, members, requests };
@@ -59,11 +62,14 @@ test('prints the header once, even if empty messages precede the first trace', a
 
 test('reconnects to a multi-cell gateway, and does not fail over to a node that its status lists', async () => {
   const node = await startMockNode('n2', [{ traces: [createTrace('b')], skipped: 0 }], { disconnects: false });
-  const gateway = createServer(({ url = '' }, response) => {
-    const traces = url.includes('after=') ? [createTrace('a')] : [];
-    if (url === '/api/v1/cluster') response.end(JSON.stringify({ id: 'n1', members: [{ id: 'n2', http: node.url }] }));
-    else response.end(`id: a:e-1,b:f-1\ndata: ${JSON.stringify({ traces, skipped: 0 })}\n\n`);
-  });
+  const gateway = createServer(
+    withVersion(({ url = '' }, response) => {
+      const traces = url.includes('after=') ? [createTrace('a')] : [];
+      if (url === '/api/v1/cluster')
+        response.end(JSON.stringify({ id: 'n1', members: [{ id: 'n2', http: node.url }] }));
+      else response.end(`id: a:e-1,b:f-1\ndata: ${JSON.stringify({ traces, skipped: 0 })}\n\n`);
+    }),
+  );
   servers.push(gateway.listen(0, '127.0.0.1'));
   await once(gateway, 'listening');
   const gatewayUrl = `http://127.0.0.1:${(gateway.address() as AddressInfo).port}`;
