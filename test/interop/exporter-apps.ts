@@ -152,6 +152,18 @@ fn main() {
 
 export type Command = readonly [program: string, ...args: string[]];
 
+export const javaRelease = '25';
+
+const rustManifest = `[package]
+name = "app"
+edition = "2024"
+rust-version = "1.100"
+
+[[bin]]
+name = "app"
+path = "main.rs"
+`;
+
 /** Prepares a single-file Java program. `artifacts` are its Maven dependencies, as GROUP:NAME:VERSION. */
 export async function prepareJava(
   {
@@ -169,13 +181,21 @@ export async function prepareJava(
   <modelVersion>4.0.0</modelVersion>
   <groupId>app</groupId><artifactId>app</artifactId><version>1</version>
   <dependencies>${dependencies.join('')}</dependencies>
+  <build><plugins><plugin>
+    <artifactId>maven-enforcer-plugin</artifactId><version>3.8.0</version>
+    <executions><execution><goals><goal>enforce</goal></goals></execution></executions>
+    <configuration><rules>
+      <requireJavaVersion><version>${javaRelease}</version></requireJavaVersion>
+      <requireMavenVersion><version>3.10</version></requireMavenVersion>
+    </rules></configuration>
+  </plugin></plugins></build>
 </project>`;
-  const args = ['-q', 'dependency:copy-dependencies', '-DoutputDirectory=jars'];
+  const args = ['-q', 'validate', 'dependency:copy-dependencies', '-DoutputDirectory=jars'];
   const directory = await install(
     { name, command: 'mvn', args, files: { 'App.java': source, 'pom.xml': project } },
     skip,
   );
-  return ['java', '-cp', join(directory, 'jars/*'), join(directory, 'App.java')];
+  return ['java', '--source', javaRelease, '-cp', join(directory, 'jars/*'), join(directory, 'App.java')];
 }
 
 export const exporterApps: readonly ExporterApp[] = [
@@ -212,7 +232,7 @@ export const exporterApps: readonly ExporterApp[] = [
     prepare: async (skip) => {
       const names = ['opentelemetry-sdk-extension-autoconfigure', 'opentelemetry-exporter-otlp'];
       const artifacts = names.map((name) => `io.opentelemetry:${name}:1.69.1`);
-      return prepareJava({ name: 'opentelemetry-java-5', source: javaSource, artifacts }, skip);
+      return prepareJava({ name: 'opentelemetry-java-6', source: javaSource, artifacts }, skip);
     },
   },
   {
@@ -221,13 +241,10 @@ export const exporterApps: readonly ExporterApp[] = [
     prepare: async (skip) => {
       const packages = 'opentelemetry opentelemetry_sdk tokio --features tokio/rt-multi-thread';
       const otlp = 'opentelemetry-otlp --features grpc-tonic,http-proto,reqwest-blocking-client';
-      const args = [
-        '-c',
-        `cargo init -q --name app && cargo add -q ${packages} && cargo add -q ${otlp} && cargo build -q`,
-      ];
-      const files = { 'main.rs': rustSource };
+      const args = ['-c', `cargo add -q ${packages} && cargo add -q ${otlp} && cargo build -q`];
+      const files = { 'Cargo.toml': rustManifest, 'main.rs': rustSource };
       const directory = await install(
-        { name: 'opentelemetry-rust-3', command: 'sh', args, files, timeoutMs: 900_000 },
+        { name: 'opentelemetry-rust-4', command: 'sh', args, files, timeoutMs: 900_000 },
         skip,
       );
       return [join(directory, 'target/debug/app')];

@@ -6,6 +6,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { sendSpans, toNs } from '../support/json-spans.ts';
+import { javaRelease } from './exporter-apps.ts';
 import { install, installPythonPackages } from './install.ts';
 
 const version = '7.27.0';
@@ -61,7 +62,7 @@ print(api.search_traces().traces[0].start_ns, int(histogram.from_ms), histogram.
     generator: 'java',
     file: 'Probe.java',
     command: `mvn -q -B dependency:copy-dependencies -DincludeScope=compile -DoutputDirectory=lib >&2 &&
-      javac -encoding UTF-8 -cp 'lib/*' -d out Probe.java $(find src/main/java -name '*.java') && java -cp 'out:lib/*' Probe`,
+      javac --release ${javaRelease} -cp 'lib/*' -d out Probe.java $(find src/main/java -name '*.java') && java -cp 'out:lib/*' Probe`,
     program: `class Probe {
   public static void main(String[] args) throws Exception {
     var client = new org.openapitools.client.ApiClient().setBasePath(System.getenv("URL")).setReadTimeout(0);

@@ -1,7 +1,7 @@
 /** Applications that emit log records inside a span with OpenTelemetry's SDKs, configured only by OTEL_* variables. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Command, exporterApps } from './exporter-apps.ts';
+import { type Command, exporterApps, javaRelease } from './exporter-apps.ts';
 import { install, type Skip } from './install.ts';
 
 export interface LogApp {
@@ -90,7 +90,7 @@ public class App {
 export async function prepareJavaAgent(skip: Skip): Promise<Command> {
   const name = 'opentelemetry-javaagent-2.34.0';
   const download = 'mvn -q dependency:copy -Dartifact=io.opentelemetry.javaagent:opentelemetry-javaagent:2.34.0';
-  const args = ['-c', `${download} -DoutputDirectory=. && javac App.java`];
+  const args = ['-c', `${download} -DoutputDirectory=. && javac --release ${javaRelease} App.java`];
   const directory = await install({ name, command: 'sh', args, files: { 'App.java': failingServerSource } }, skip);
   return ['java', '-XX:TieredStopAtLevel=1', `-javaagent:${join(directory, name)}.jar`, '-cp', directory, 'App'];
 }
