@@ -17,7 +17,7 @@ install: node_modules/.package-lock.json ui/dist/index.html $(manual) $(wasm) ##
 node_modules/.package-lock.json: package-lock.json
 	@command -v npm >/dev/null || { echo 'npm is missing: install Node.js 26 or later first.' >&2; exit 1; }
 	@echo 'installing the dependencies'
-# Errors go to stderr. On stdout, npm only announces `prepare`, which does nothing under make.
+# Errors go to stderr. On stdout, npm only announces `postprepare`, which does nothing under make.
 	@BUILT_BY_MAKE=yes npm ci --no-audit --no-fund --no-update-notifier --loglevel=error >/dev/null
 	@bin/pinned-node --version >/dev/null
 	@touch $@

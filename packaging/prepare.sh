@@ -1,10 +1,9 @@
 #!/bin/sh
-# npm runs this after `npm ci`, and before it packs: for `npm pack`, and for a project that installs Quorate from a git URL.
+# npm runs this as `postprepare` after `npm ci`, and in its clone of a git URL, and as `prepack` for `npm pack`. It is not
+# the `prepare` script, because npm warns about that script in a package that is installed from a file.
 set -e
 # Under make, the Makefile controls the build.
 if [ -n "${BUILT_BY_MAKE:-}" ]; then exit 0; fi
-# For a git URL, npm also runs this while it installs the tools into a clone. Build only later, when it packs the clone.
-if [ -n "${_PACOTE_NO_PREPARE_:-}" ] && [ -z "${npm_package_resolved:-}" ]; then exit 0; fi
 if [ ! -d node_modules/vite ]; then
   echo 'Quorate was not built because its build dependencies are not installed. Run `make install`, or use a package (docs/install.md).' >&2
   exit 0
