@@ -184,7 +184,7 @@ describe('indexes', () => {
 
   test('are built for the packs of 5dcdaf9c, even with packing off', async () => {
     // The scrub would read packs too.
-    const { fixture, node, url } = await startNode('5dcdaf9c', { QUORATE_SCRUB_BYTES_PER_SECOND: '0' });
+    const { fixture, node, url } = await startNode('5dcdaf9c-unindexed-packs', { QUORATE_SCRUB_BYTES_PER_SECOND: '0' });
     // The packs fill no run, so they are indexed once the node is idle.
     await waitForRunIndex(url);
     await waitUntilIndexed(node);
