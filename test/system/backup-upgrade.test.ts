@@ -8,7 +8,7 @@ import { supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { type BackupPlace, createBucketPlace, createDirectoryPlace, restore } from '../cli/backup/backup-fixtures.ts';
 import { createCleanEnvironment, quorateExecutable } from '../cli/run-quorate.ts';
 import { createBucketEnvironment } from '../object-store/mock-bucket.ts';
-import { startTestCluster } from '../support/fixtures.ts';
+import { createTestDirectory, startTestCluster } from '../support/fixtures.ts';
 import { getJson } from '../support/json-spans.ts';
 import { deleteKeywordTrace, findKeywordTraces, sendKeywordTrace } from '../support/keyword-traces.ts';
 import { eventually } from '../support/quorate-client.ts';
@@ -64,4 +64,23 @@ test('backups of 1.2.0 continue with either command, and restore', async () => {
     await sendKeywordTrace(url, ada);
     expect(await findKeywordTraces(url, keywords)).toEqual([grace, alan, edsger]);
   }
+});
+
+test.each([16, 17])('the commands of 1.2.0 copy the log of a node at format level %i', async (level) => {
+  const { program: oldProgram, remove } = unpackRelease('1.2.0');
+  onTestFinished(remove);
+  const node = (await startTestCluster({ nodes: 1, settings: { QUORATE_MAX_FORMAT_LEVEL: String(level) } })).node('n1');
+  const run = (...args: string[]) =>
+    promisify(execFile)(oldProgram, [...args, '--url', node.http], { env: createCleanEnvironment() });
+  const backup = await createDirectoryPlace();
+  const archiveDirectory = createTestDirectory('old-archive-write');
+  const keywords = ['Ada-Lovelace', 'Grace-Hopper'];
+
+  for (const keyword of keywords) {
+    await sendKeywordTrace(node.http, keyword);
+    await run('backup', '--to', backup.location);
+    expect((await run('archive', 'write', '--to', archiveDirectory)).stdout).toMatch(/Added \d+ spans?/);
+  }
+  expect(await getJson(`${node.http}/api/v1/cluster`)).toMatchObject({ formatLevel: level });
+  expect(await findKeywordTraces((await restore(backup)).url, keywords)).toEqual(keywords);
 });
