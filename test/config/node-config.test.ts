@@ -275,6 +275,19 @@ describe('packing', () => {
   });
 });
 
+describe('--max-format-level', () => {
+  it('sets no limit by default, and can be set by its variable', () => {
+    expect(config({ flags: requiredFlags }).maxFormatLevel).toBeNull();
+    expect(config({ flags: requiredFlags, environment: { QUORATE_MAX_FORMAT_LEVEL: '16' } }).maxFormatLevel).toBe(16);
+  });
+
+  it.each(['15', '99', '1.2.0'])('rejects %s, and names the supported levels', (value) => {
+    expect(readError({ flags: { ...requiredFlags, 'max-format-level': value } })).toMatch(
+      /^--max-format-level: .* from 16 to /,
+    );
+  });
+});
+
 describe('free space', () => {
   const gibibyte = 1024 ** 3;
 

@@ -25,7 +25,6 @@ const exportsPerExpiringTrace = 200;
 const writersPerNode = 2;
 const readersPerNode = 2;
 const clientTimeoutMs = 3_000;
-const maxDelayMs = 8;
 
 /** The nodes to write to and read from. */
 export interface TrafficTarget {
@@ -40,6 +39,8 @@ interface TrafficTrace {
 }
 
 export interface TrafficOptions {
+  /** The longest pause of a client between two operations. */
+  readonly maxDelayMs?: number;
   /**
    * The retention period of the nodes. If set, traces are longer, and half of the reads target a trace that is
    * currently expiring. Missing spans must be older than this period, and the response must report the expiry.
@@ -50,6 +51,7 @@ export interface TrafficOptions {
 export class TrafficGenerator {
   readonly recorder = new HistoryRecorder(() => performance.now());
   readonly #cluster: TrafficTarget;
+  readonly #maxDelayMs: number;
   readonly #random: SeededRandom;
   readonly #activeTraces: TrafficTrace[] = [];
   readonly #traces: TrafficTrace[] = [];
@@ -59,7 +61,8 @@ export class TrafficGenerator {
   #workers: Promise<void>[] = [];
   #isStopped = false;
 
-  constructor(cluster: TrafficTarget, seed: number, { retentionMs = Infinity }: TrafficOptions = {}) {
+  constructor(cluster: TrafficTarget, seed: number, { retentionMs = Infinity, maxDelayMs = 8 }: TrafficOptions = {}) {
+    this.#maxDelayMs = maxDelayMs;
     this.#cluster = cluster;
     this.#retentionMs = retentionMs;
     this.#random = new SeededRandom(seed);
@@ -165,7 +168,7 @@ export class TrafficGenerator {
         await delay(this.#random.below(40));
         if (outcome === 'unknown') target = this.#random.pick(this.#cluster.clients);
       }
-      await delay(this.#random.below(maxDelayMs));
+      await delay(this.#random.below(this.#maxDelayMs));
     }
   }
 
@@ -182,7 +185,7 @@ export class TrafficGenerator {
         this.#readErrors.push(error instanceof Error ? error.message : String(error));
         await delay(this.#random.below(40));
       }
-      await delay(this.#random.below(maxDelayMs));
+      await delay(this.#random.below(this.#maxDelayMs));
     }
   }
 
