@@ -202,7 +202,8 @@ export class RaftNode {
       const newestFormat = getAnnouncedFormats(options).newest;
       const directory = await openDataDirectory({ ...options, logVerifyBytes, newestFormat });
       const node = new RaftNode(options, diskMonitor, directory);
-      await node.context.knownFaults.load();
+      // A node that has never belonged to a cluster has found no faults.
+      if (node.hello.formatLevel !== null) await node.context.knownFaults.load();
       return node;
     } catch (error) {
       diskMonitor.stop();

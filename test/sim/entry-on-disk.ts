@@ -1,6 +1,6 @@
 /** A log entry as the checkers see it on a simulated disk, whether or not it is packed. */
 import { getRequiredFormatLevel } from '../../src/raft/format-level.ts';
-import type { Configuration, Entry, EntryKind, LogIndex } from '../../src/raft/types.ts';
+import type { Configuration, EntryKind, LogIndex } from '../../src/raft/types.ts';
 import { decodeConfiguration } from '../../src/store/log/configuration-record.ts';
 import { decodeEntry, hashPayload } from '../../src/store/log/entry.ts';
 

@@ -644,8 +644,15 @@ class Simulation {
       node.formats = supportedFormatLevels;
     }
     for (const [position, node] of random.shuffle(initialMembers).entries()) {
-      await this.#advance(position === initialMembers.length - 1 ? 2_000 + random.below(3_000) : random.below(500));
+      if (position === initialMembers.length - 1) {
+        await this.#runUntil(formatUpgradeTimeoutMs, 'a leader to be elected behind the barrier', () =>
+          initialMembers.some(({ store }) => store?.cluster.replicaStatus?.role === 'leader'),
+        );
+        this.#workload.wakeClients();
+        await this.#advance(1_000 + random.below(3_000));
+      }
       node.start();
+      await this.#advance(random.below(500));
     }
   }
 

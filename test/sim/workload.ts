@@ -7,7 +7,6 @@
  */
 import { toError, QuorateError } from '../../src/common/errors.ts';
 import { selectGaps, hasGap } from '../../src/common/gaps.ts';
-import { defaultTenant } from '../../src/common/tenants.ts';
 import { type Provenance, readProvenance } from '../../src/otlp/provenance.ts';
 import { mergeTraceSync } from '../../src/otlp/trace-merge.ts';
 import { walkExportSync } from '../../src/otlp/walk.ts';
