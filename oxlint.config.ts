@@ -128,6 +128,17 @@ export default defineConfig({
     // Asymmetric matchers are typed as any.
     { files: ['test/**'], rules: { 'typescript/no-unsafe-assignment': 'off', 'typescript/unbound-method': 'off' } },
     { files: ['src/raft/**'], rules: { 'quorate/pure-core': 'error' } },
+    { files: ['src/**', 'ui/**'], rules: { 'quorate/no-format-level-check': 'error' } },
+    // The Raft core and its driver, the upgrade, and the readers of the records that store a level.
+    {
+      files: [
+        'src/raft/**',
+        'src/replication/replica/replica.ts',
+        'src/replication/upgrade/**',
+        'src/store/log/{base-record,hard-state}.ts',
+      ],
+      rules: { 'quorate/no-format-level-check': 'off' },
+    },
     {
       files: ['src/{query,api}/**', 'src/service/*.ts', 'src/service/{views,archive}/*.ts', 'src/service/changes/**'],
       rules: { 'quorate/no-raw-log': 'error' },

@@ -44,90 +44,27 @@ export const firstReleaseByFormatLevel: Readonly<Record<number, string>> = {
   17: '2.0.0',
 };
 
-/** The lowest level that supports `ap` mode. */
-export const minFormatLevelForApMode: number = entryKinds.mode.formatLevel;
-
-/** The lowest level at which one entry may hold the merged blocks of several nodes. */
-export const minFormatLevelForMergedBlocks = 2;
-
-/** The lowest level at which blocks contain rollups: span counts for each minute. */
-export const minFormatLevelForRollups = 3;
-
-/** The lowest level that supports deleting traces. */
+/** The level that introduced deletions. A restore of older data records it if it adds any. */
 export const minFormatLevelForDeletion: number = entryKinds.erase.formatLevel;
 
-/** The lowest level at which archive files can have a Merkle tree. */
-export const minFormatLevelForProofs = 5;
-
-/**
- * The lowest level at which a cluster can inherit and take over an archive. From this level on, every member respects
- * the archive's fence, which stops the previous owner from modifying the archive.
- */
-export const minFormatLevelForTakeOver = 6;
-
-/** The lowest level at which a node may pack its log. An older binary would treat the packed entries as lost. */
-export const minFormatLevelForPacks = 7;
-
-/** The lowest level at which this version builds run indexes. An older binary cannot read them. */
+/** The lowest level at which this version builds run indexes, which 1.2.0 cannot read. */
 export const minFormatLevelForIndexing = 17;
 
-/** The lowest level at which blocks may contain OTLP log records. An older binary would take them for spans. */
-export const minFormatLevelForLogRecords = 8;
-
-/** The lowest level at which spans may have a tenant or writer. An older binary would show them to every client. */
+/** The level that introduced tenants. A recovery of older data records it if it adds entries that can name them. */
 export const minFormatLevelForTenants = 9;
-
-/** The lowest level at which resources may have a redaction stamp. An older binary would miss duplicate spans. */
-export const minFormatLevelForRedactionStamps = 11;
-
-/** The lowest level at which every leader keeps held and longer-lived traces (rules J10 and J11 in docs/protocol.md). */
-export const minFormatLevelForTraceRetention = 11;
-
-/** The lowest level at which the archive journal may have snapshots (rule J12). An older binary cannot decode them. */
-export const minFormatLevelForJournalSnapshots = 11;
-
-/** The lowest level at which new archive files have no attribute filter, and a purge copies row groups (rule J1). */
-export const minFormatLevelForLeanArchiveFiles = 15;
-
-/** The lowest level at which every writer applies `--archive-rules`. Any change of their meaning needs a new level. */
-export const minFormatLevelForQueryRules = 15;
-
-/** The lowest level at which blocks use summary format 3, in which a call that has only a URL has an address. */
-export const minFormatLevelForUrlAddresses = 16;
 
 /** The lowest level at which a node may store rollups whose counts are separate from their durations. */
 export const minFormatLevelForSplitRollups = 17;
 
-/** The lowest level that a node must support to receive whole packs from the leader. */
-export const minFormatLevelForPackTransfer = 10;
-
-/** The first level at which a node copies packs, index windows and expiry markers from another (rules P10 to P14). */
-export const minFormatLevelForStateTransfer = 11;
-
-/** The lowest level at which nodes store the faults that they find, and the log records lost archive files. */
-export const minFormatLevelForFaultRecords = 11;
-
-/** The lowest level at which equal log records have repeat numbers. An older binary merges them in some responses. */
-export const minFormatLevelForRepeatNumbers = 11;
-
-/** The lowest level at which the log lists the cluster's backups. An older binary would drop the list in a trim. */
-export const minFormatLevelForBackupReports = 13;
+/** The level that introduced the list of backups. */
+const minFormatLevelForBackupReports = 13;
 
 /** Whether the entry lists the cluster's backups. */
 export const isBackupListEntry = ({ kind, payload }: Pick<Entry, 'kind' | 'payload'>): boolean =>
   kind === 'noop' && payload.length > 0;
 
-/** The lowest level at which the log records the safety policy. */
-export const minFormatLevelForPolicy: number = entryKinds.policy.formatLevel;
-
-/** The lowest level at which the safety policy includes retention. An older leader would apply its own flags. */
-export const minFormatLevelForRetentionPolicy = 13;
-
-/** The lowest level at which the leader evaluates alert rules. */
-export const minFormatLevelForAlerts: number = entryKinds.alert.formatLevel;
-
-/** The lowest level at which an `alert` entry may hold only the changes to the state. */
-export const minFormatLevelForAlertDeltas = 14;
+/** The level that introduced `alert` entries that hold only the changes to the state. */
+const minFormatLevelForAlertDeltas = 14;
 
 /** A delta is a JSON array, whereas a whole state is an object. */
 export const isAlertDelta = ({ kind, payload }: Pick<Entry, 'kind' | 'payload'>): boolean =>

@@ -2,6 +2,7 @@
 import { type ClientLimits, limits } from '../../src/common/limits.ts';
 import { silentLogger } from '../../src/common/logger.ts';
 import { createVoterConfiguration } from '../../src/raft/configuration.ts';
+import { supportedFormatLevels } from '../../src/raft/format-level.ts';
 import { asIndex, asNodeId, asReplicaId, asTerm, emptyLog, type Entry } from '../../src/raft/types.ts';
 import { type Delivery, failedDelivery } from '../../src/replication/transport/delivery.ts';
 import type { Hello, Transport, TransportHandlers } from '../../src/replication/transport/transport.ts';
@@ -22,8 +23,8 @@ export const initialHardState: HardState = {
   commit: asIndex(0),
   modeEpoch: 0,
   own: null,
-  formatLevel: 1,
-  formatLevelWritten: 1,
+  formatLevel: supportedFormatLevels.newest,
+  formatLevelWritten: supportedFormatLevels.newest,
   configuration: null,
 };
 
@@ -72,7 +73,7 @@ export class IsolatedNode {
         await blockLog.bootstrap({
           clusterId: 'c1',
           configuration: createVoterConfiguration(log.voters),
-          formatLevel: 1,
+          formatLevel: supportedFormatLevels.newest,
         });
       if (log !== null && log.entries.length > 0) {
         blockLog.stage({ sequence: 1, truncateFrom: null, entries: log.entries });

@@ -10,7 +10,7 @@ import { PackStore, packStoreName } from '../../src/store/packs/pack-store.ts';
 import { simCodec } from '../sim/platform/codec.ts';
 import { makeTraceId } from '../store/export-fixtures.ts';
 import { alterStream } from '../store/packs/pack-fixtures.ts';
-import { restartNode, startPackingCluster, verifyNode, waitUntilPacked } from './packing-cluster.ts';
+import { startPackingCluster, verifyNode, waitUntilPacked } from './packing-cluster.ts';
 import type { ClusterNode, StoreCluster } from './store-cluster.ts';
 
 const traces = Array.from({ length: 24 }, (_, position) => position + 1);

@@ -149,7 +149,13 @@ const rules: Readonly<Record<string, ImportRule>> = {
   'src/service': createSimulatedRule('service'),
   'src/recovery': createSimulatedRule('recovery'),
   'src/config': {
-    allow: ['src/common', 'src/platform', 'src/raft/types.ts', 'src/otlp/redaction/redaction-rules.ts'],
+    allow: [
+      'src/common',
+      'src/platform',
+      'src/raft/types.ts',
+      'src/raft/format-level.ts',
+      'src/otlp/redaction/redaction-rules.ts',
+    ],
     deny: realIoDirectories,
     packages: ['node:path'],
   },

@@ -6,6 +6,7 @@
  * - `pure-core` keeps the Raft core synchronous, so that each test of it is a list of inputs.
  * - `no-raw-log` requires request handlers to read the log through `FilteredLog`, because the stored log still contains
  *   the spans of recently deleted traces.
+ * - `no-format-level-check` keeps code for older format levels from returning. Nothing runs below the upgrade barrier.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, relative, resolve, sep } from 'node:path';
@@ -20,6 +21,13 @@ interface Node {
   readonly property?: Node;
   readonly key?: Node;
   readonly properties?: readonly Node[];
+  readonly operator?: string;
+  readonly left?: Node;
+  readonly right?: Node;
+  readonly callee?: Node;
+  readonly expression?: Node;
+  readonly discriminant?: Node;
+  readonly value?: unknown;
   readonly init?: Node | null;
   readonly parent?: Node;
   readonly typeAnnotation?: Node | null;
@@ -134,6 +142,43 @@ const noRawLog = {
   },
 };
 
+/** The features of format level 17, which must wait while a member runs 1.2.0 or has `--max-format-level 16`. */
+const currentLevelGates: ReadonlySet<string> = new Set(['minFormatLevelForIndexing', 'minFormatLevelForSplitRollups']);
+
+/** Returns the name of the variable, property or function from which an expression takes its value. */
+function getValueName(node?: Node): string {
+  if (node === undefined) return '';
+  if (node.type === 'LogicalExpression') return getValueName(node.left);
+  if (node.type === 'MemberExpression' && /^(oldest|newest)$/.test(node.property?.name ?? ''))
+    return getValueName(node.object);
+  return node.name ?? getValueName(node.property ?? node.callee ?? node.expression);
+}
+
+const isFormatLevel = (node?: Node): boolean => /formatLevel|^formats$/i.test(getValueName(node));
+
+const noFormatLevelCheck = {
+  create(context: LintContext) {
+    const message =
+      'Nothing runs below format level 16, so compare levels only in src/replication/upgrade. See src/replication/README.md.';
+    const isFixedLevel = (node?: Node): boolean =>
+      typeof node?.value === 'number' || /^min\w*FormatLevel/.test(getValueName(node));
+    return {
+      BinaryExpression: (node: Node): void => {
+        const operands = [node.left, node.right];
+        if (!operands.some(isFormatLevel)) return;
+        if (operands.some((operand) => currentLevelGates.has(getValueName(operand)))) return;
+        const isOrdering = ['<', '<=', '>', '>='].includes(node.operator ?? '');
+        // Other tests for equality only detect a change of the level, or its absence.
+        const isMatch = ['==', '===', '!=', '!=='].includes(node.operator ?? '') && operands.some(isFixedLevel);
+        if (isOrdering || isMatch) context.report({ node, message });
+      },
+      SwitchStatement: (node: Node): void => {
+        if (isFormatLevel(node.discriminant)) context.report({ node, message });
+      },
+    };
+  },
+};
+
 // oxlint requires a plugin to be the default export.
 export default {
   meta: { name: 'quorate' },
@@ -142,5 +187,6 @@ export default {
     'no-dynamic-cycle': noDynamicCycle,
     'pure-core': pureCore,
     'no-raw-log': noRawLog,
+    'no-format-level-check': noFormatLevelCheck,
   },
 };

@@ -17,6 +17,15 @@ interface Case {
 
 const reexport = (specifier: string): string => `export * from '${specifier}';
 `;
+const checkLevel = (condition: string): string => `interface Status {
+  readonly level: number;
+  readonly formatLevel: number;
+  readonly formats: { readonly newest: number };
+  readonly peer?: Status;
+  getFormatLevel(): number;
+}
+export const check = (x: Status): boolean => ${condition};
+`;
 const directionRule = 'quorate(import-direction)';
 const globalsRule = 'eslint(no-restricted-globals)';
 const pureCoreRule = 'quorate(pure-core)';
@@ -86,6 +95,30 @@ const cases: Readonly<Record<string, Case>> = {
   'the real platform calls setTimeout': {
     file: 'src/platform/real/good.ts',
     code: 'export const x = setTimeout(() => undefined, 1);\n',
+  },
+
+  ...Object.fromEntries(
+    [
+      'x.formatLevel >= 11',
+      '9 > (x.peer?.formatLevel ?? 0)',
+      'x.formats.newest < x.level',
+      'x.getFormatLevel() === 15',
+    ].map((condition, index) => [
+      `the archive checks ${condition}`,
+      { file: `src/archive/gate-${index}.ts`, code: checkLevel(condition), rule: 'quorate(no-format-level-check)' },
+    ]),
+  ),
+  'the upgrade checks a format level': {
+    file: 'src/replication/upgrade/gate.ts',
+    code: checkLevel('x.formatLevel >= 11'),
+  },
+  'the archive checks for a feature of the newest level': {
+    file: 'src/archive/newest.ts',
+    code: `const minFormatLevelForIndexing = 17;\n${checkLevel('x.formatLevel >= minFormatLevelForIndexing')}`,
+  },
+  'the archive detects a change of the format level': {
+    file: 'src/archive/changed.ts',
+    code: checkLevel('x.formatLevel !== x.level'),
   },
 
   'a promise is left floating': {

@@ -4,7 +4,7 @@
  * packed entries are committed. The following ranges then omit the entries that are already in flight.
  */
 import type { AppendRange } from '../../raft/message.ts';
-import { asIndex, type LogIndex, type LogPosition, type NodeId, type ReplicaId, toNodeId } from '../../raft/types.ts';
+import { asIndex, type LogIndex, type LogPosition, type ReplicaId, toNodeId } from '../../raft/types.ts';
 import type { PackInfo } from '../../store/packs/pack-catalog.ts';
 import type { PackedLogStore } from '../../store/packs/packed-log-store.ts';
 import type { PeerLink } from '../transport/peer-link.ts';
@@ -41,7 +41,7 @@ export class PackSender {
   /** Returns the first pack that has entries of the range and can be sent to its follower, or null. */
   findPack(range: AppendRange): PackInfo | null {
     const { packs } = this.#options;
-    const { to, previousIndex, lastIndex } = range;
+    const { previousIndex, lastIndex } = range;
     if (previousIndex >= Math.min(lastIndex, packs.catalog.last)) return null;
     const { rejectedThrough } = this.#getTransfer(range);
     const infos = packs.catalog.list(previousIndex + 1, lastIndex);

@@ -62,12 +62,13 @@ export class LogImporter {
   /** A replica that knows an entry to be committed must reject the leaders of all terms before that commit. */
   async #adoptTermAndFormatLevel({ term, formatLevel }: Chunk<'log'>['header']): Promise<void> {
     const state = this.#state;
-    if (state.isTransferring === true && state.term >= term && state.formatLevel >= formatLevel) return;
+    const highestLevel = Math.max(state.formatLevel, formatLevel);
+    if (state.isTransferring === true && state.term >= term && state.formatLevel === highestLevel) return;
     await this.#options.hardState.write({
       ...state,
       isTransferring: true,
       term: asTerm(Math.max(state.term, term)),
-      formatLevel: Math.max(state.formatLevel, formatLevel),
+      formatLevel: highestLevel,
       formatLevelWritten: Math.max(state.formatLevelWritten, formatLevel),
     });
   }

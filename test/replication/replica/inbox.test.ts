@@ -12,6 +12,7 @@ import { type ReceivedBlock, Inbox } from '../../../src/replication/replica/inbo
 import { failedDelivery } from '../../../src/replication/transport/delivery.ts';
 import { BlockBuilder } from '../../../src/store/blocks/block-builder.ts';
 import { readBlockId, setLocalBlockId, readLocalBlockId } from '../../../src/store/blocks/block-format.ts';
+import { readAllBlockIds } from '../../../src/store/blocks/block-merger.ts';
 import { SimClock } from '../../sim/platform/clock.ts';
 import { SimProcess } from '../../sim/platform/process.ts';
 import { SimScheduler } from '../../sim/platform/scheduler.ts';
@@ -25,7 +26,6 @@ const [t3, t4] = [asTerm(3), asTerm(4)];
 class FakeCore {
   readonly role = 'leader';
   readonly leader = self;
-  readonly formatLevel = 1;
   readonly commit = asIndex(1_000);
   readonly last = emptyLog;
   term = t3;
@@ -68,7 +68,8 @@ function receiveAndAppend(received: readonly ReceivedBlock[], appliedTerm: Term 
 
 describe('a block', () => {
   const block = (number: number, term = core.term): ReceivedBlock => ({ term, payload: buildPayload(number), sender });
-  const submit = (...received: readonly ReceivedBlock[]): string[] => receiveAndAppend(received).map(readBlockId);
+  const submit = (...received: readonly ReceivedBlock[]): string[] =>
+    receiveAndAppend(received).flatMap((payload) => readAllBlockIds(payload));
   const getBlockId = (number: number): string => readBlockId(buildPayload(number));
 
   test('is deduplicated within a term, but not across terms', () => {

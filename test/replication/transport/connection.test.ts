@@ -6,7 +6,6 @@ import { Connection } from '../../../src/replication/transport/connection.ts';
 import { StreamDelivery } from '../../../src/replication/transport/delivery.ts';
 import { packFields } from '../../../src/replication/transport/frame-header.ts';
 import { encodeFrame } from '../../../src/replication/transport/frame.ts';
-import { encodeSignal } from '../../../src/replication/transport/handshake.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 const ignore = (): void => undefined;

@@ -94,9 +94,9 @@ export const makeReport = (overrides: Partial<Report> = {}): Report => ({
     droppedLogRecords: 0,
     write: null,
   },
-  timestamp: { boot: asBootId('boot-of-n2'), monotonicMs: 0 },
   clean: unknownPurgeStatus,
   committed: asIndex(0),
+  timestamp: { boot: asBootId('boot-of-n2'), monotonicMs: 0 },
   ...overrides,
 });
 

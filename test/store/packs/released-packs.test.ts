@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { version } from '../../../src/common/version.ts';
 import { runSync } from '../../../src/platform/executor.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
-import { firstReleaseByFormatLevel, minFormatLevelForPacks } from '../../../src/raft/format-level.ts';
+import { firstReleaseByFormatLevel } from '../../../src/raft/format-level.ts';
 import type { Entry } from '../../../src/raft/types.ts';
 import { BlockReader } from '../../../src/store/blocks/block-reader.ts';
 import { decodeEntry, findHashError, readEntryLength } from '../../../src/store/log/entry.ts';
@@ -13,6 +13,7 @@ import { verifyPack } from '../../../src/store/packs/pack-verifier.ts';
 import { toHex } from '../../../src/store/record.ts';
 import { unpackEntries } from './pack-fixtures.ts';
 
+const firstLevelWithPacks = 7;
 const directory = join(import.meta.dirname, 'fixtures');
 const releases = globSync('*.pack', { cwd: directory }).map((name) => basename(name, '.pack'));
 
@@ -39,7 +40,7 @@ function describeEntry({ hash, kind, payload, rewritten }: Entry): unknown {
 
 test('there is a fixture for the first release of every format level that has packs', () => {
   const required = Object.entries(firstReleaseByFormatLevel).filter(
-    ([level, release]) => Number(level) >= minFormatLevelForPacks && version !== `${release}-dev`,
+    ([level, release]) => Number(level) >= firstLevelWithPacks && version !== `${release}-dev`,
   );
   expect(releases).toEqual(expect.arrayContaining(required.map(([, release]) => release)));
 });
