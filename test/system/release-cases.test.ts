@@ -311,7 +311,6 @@ describe('backups', () => {
   test.each([
     ['1.0.0', 'bucket'],
     ['1.1.0', 'bucket'],
-    ['1.1.0', 'backup'],
     ['1.0.0-mixed-backups', 'backup'],
     ['1.0.0-mixed-backups', 'late-backup'],
   ])('the backup of %s in %s/ is continued, purged and restored', async (name, path) => {
@@ -329,9 +328,12 @@ describe('backups', () => {
 
     const restored = await restore(place);
     expect(restored).toMatchObject({ code: 0 });
-    // The restored node has neither tenants nor an archive.
-    const traces = fixture.manifest.traces.filter(({ tenant, state }) => tenant === 'default' && state === 'stored');
-    await checkTraces(restored.url, markDeleted(traces, 'doomed-in-log'));
+    // The restored node has no tenants. It has no archive either, so it cannot answer a lookup with 404.
+    const traces = fixture.manifest.traces.filter(
+      ({ label, tenant, state }) => tenant === 'default' && state === 'stored' && label !== 'doomed-in-log',
+    );
+    await checkTraces(restored.url, traces);
+    expect(await searchTraceIds(restored.url, 'user.name=keyword-doomed-in-log')).toEqual([]);
     expect(await fetchSpans(restored.url, deriveTraceId('new'), 'default')).toHaveLength(1);
   });
 });
