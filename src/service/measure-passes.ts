@@ -249,6 +249,7 @@ export class MeasurePasses {
 
   /** Offers the table's contents as a partial response while it is being filled. */
   #withPartials(request: MeasureRequest, ranking: GroupRanking | null): TabulationRequest {
+    if (request.shape === 'groups') return request;
     const { progress, executor } = this.#reads;
     const notSearched = listUnsearchedRanges(request.time, { completeFromMs: Infinity, retainedFromMs: 0 });
     const buildPartial = async (table: MeasureTable): Promise<AggregateResponse | null> => {

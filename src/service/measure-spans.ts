@@ -9,13 +9,14 @@ import type { KeyPartition } from '../query/budget/key-partition.ts';
 import { createMemoryBusyError } from '../query/budget/memory-budget.ts';
 import { explainCaveats } from '../query/measure/caveats.ts';
 import type { MeasureRequest } from '../query/measure/report/group-ranking.ts';
+import type { MeasureResult } from '../query/measure/report/measure-report.ts';
 import { isDistinctCount } from '../query/measure/measure-plan.ts';
 import { TableOverflowError } from '../query/measure/measure-table.ts';
 import { explainTrap } from '../query/vector/kernel.ts';
 import { isOverflow, MeasurePasses, type MeasureReads } from './measure-passes.ts';
 import type { AggregationResult, Consistency } from './views/consistency.ts';
 
-export interface MeasuredSpans extends AggregationResult<AggregateResponse> {
+export interface MeasuredSpans extends AggregationResult<MeasureResult & AggregateResponse> {
   /** See caveats.ts. */
   readonly caveats: ReadonlySet<string>;
 }
@@ -28,7 +29,7 @@ export const measureSpans = (
   reads: MeasureReads,
   consistency: Consistency | null,
   request: MeasureRequest,
-): Promise<AggregationResult<AggregateResponse>> =>
+): Promise<MeasuredSpans> =>
   runPasses(reads, consistency, request).catch((error: unknown) => {
     throw error instanceof TableOverflowError
       ? explainOverflow(error, request, reads.progress !== undefined)
@@ -75,7 +76,7 @@ async function runPasses(
   const isInDoubt = request.measures.map(
     (measure) => maxDuplicates > 0 || doubts.some(({ affects }) => affects(measure)),
   );
-  const result: AggregateResponse = {
+  const result: MeasuredSpans['result'] = {
     ...report,
     measures: report.measures.map((measure, i) =>
       isInDoubt[i] === true ? { ...measure, isApproximate: true } : measure,

@@ -48,7 +48,7 @@ export const queriesByRoute: Readonly<Record<string, readonly string[]>> = {
     `q=root&by=operation&measure=count&measure=p99&sort=p99&order=asc&limit=1&heatmap=duration&over=1&upTo=99999999999&${rangeParams}`,
     'by=exception.type&q=service:payment&mergeable=false&selectedGroups=1',
     'range=yesterday&timeZone=Europe/Berlin&step=1d&toInclusive=false&rowPartition=0/1',
-    'measure=traces&estimate=true&groupPartition=0/1&valuePartition=0/1&distinctState=both&maxStateBytes=1000',
+    'measure=traces&estimate=true&groupPartition=0/1&valuePartition=0/1&distinctState=both&maxStateBytes=1000&originMs=0',
   ],
   '/api/v1/export/spans': [
     'q=root&format=csv&column=start&from=now-1h&to=now&over=1&upTo=99999999999',

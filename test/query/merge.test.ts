@@ -5,11 +5,9 @@
 import { expect, test } from 'vitest';
 import { mergeDurations, toSingleValueHistogram } from '../../src/common/duration-histogram.ts';
 import { mergeAttributeNames } from '../../src/query/statistics/attribute-names.ts';
-import { groupAggregation } from '../../src/query/statistics/grouped-spans.ts';
 import { mergeCountAccuracy } from '../../src/query/merge.ts';
 import { type CallSeries, mergeRates } from '../../src/query/statistics/call-rates.ts';
 import type { CountAccuracy } from '../../src/common/api-types.ts';
-import { createSingleStep } from '../../src/query/time/time-steps.ts';
 
 test("orders an attribute's types as a single node does, regardless of the order of the cells", () => {
   const cells = [['integer'], ['bool', 'text'], ['integer', 'double']].map((types) => ({
@@ -43,19 +41,4 @@ test('reports the combined accuracy of several cells', () => {
   const cell = (spans: number, counted: CountAccuracy) => ({ counts: [spans], counted });
   expect(mergeCountAccuracy([cell(3, 'all'), cell(4, 'all')])).toBe('all');
   expect(mergeCountAccuracy([cell(3, 'all'), cell(4, { atLeast: 4, atMost: 9 })])).toEqual({ atLeast: 7, atMost: 12 });
-});
-
-test('the bounds of merged groups include the spans outside the listed groups', () => {
-  const series = (calls: number) => ({ calls: [calls], errors: [0], fineDurations: toSingleValueHistogram(1) });
-  const cell = (counted: CountAccuracy) => ({
-    groups: [{ value: 'visa', ...series(1) }],
-    // `others` has the spans with any other value, and `without` has those that lack the attribute.
-    others: series(9),
-    without: series(90),
-    counted,
-    summarisedFrom: null,
-  });
-  const request = { key: { field: 'service' }, steps: createSingleStep(0, 1), limit: 10 } as const;
-  const { counted } = groupAggregation.merge([cell('all'), cell({ atLeast: 98, atMost: 100 })], request);
-  expect(counted).toEqual({ atLeast: 198, atMost: 200 });
 });

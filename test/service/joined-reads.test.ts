@@ -16,6 +16,7 @@ import type { TimeRangeNs } from '../../src/query/time/time-range.ts';
 import { findTracesToDelete } from '../../src/service/deletion/traces-to-delete.ts';
 import { decodePageToken } from '../../src/service/page-token.ts';
 import type { NodeReadApi } from '../../src/service/trace-store.ts';
+import { groupSpans } from '../../src/service/span-groups.ts';
 import { getSpanService, matchesSpanCondition, naiveSearch, type NaiveSpan } from '../query/naive-search.ts';
 import { generateSpanCondition, generateTraceCondition } from '../query/random-query.ts';
 import { epochMs } from '../sim/platform/clock.ts';
@@ -212,7 +213,7 @@ describe.each(Array.from({ length: isDeep ? 3 : 1 }, (_, run) => 100 * testSeed 
         return startNs >= steps.time.fromNs && startNs <= steps.time.toNs && matchesSpanCondition(span, condition);
       });
       for (const key of [{ field: 'service' }, { attribute: 'exception.type' }] as const) {
-        const { result } = await api.statistics.groupSpans('stale', { key, steps, limit: 100 }, query);
+        const { result } = await groupSpans(api, 'stale', { key, steps, limit: 100 }, query);
         const texts = 'field' in key ? services : ['Timeout', 'Declined', 'ada', '3', '7'];
         const countGroup = (text: string): number =>
           matchingSpans.filter((span) =>

@@ -15,6 +15,7 @@ import type { SearchPageRequest } from '../../src/service/searches.ts';
 import type { NodeReadApi } from '../../src/service/trace-store.ts';
 import { PackStore } from '../../src/store/packs/pack-store.ts';
 import { toHex } from '../../src/store/record.ts';
+import { groupSpans } from '../../src/service/span-groups.ts';
 import { createBackup } from '../recovery/simulated-recovery.ts';
 import { type NaiveSpan, parseNaiveSpans } from '../query/naive-search.ts';
 import { generateSpanCondition, generateTraceCondition } from '../query/random-query.ts';
@@ -180,7 +181,7 @@ async function compareStatistics(pair: NodePair, random: SeededRandom, count: nu
     const { groups } = await pair.compare(
       `${description} by ${key}`,
       services,
-      async ({ statistics }) => (await statistics.groupSpans('stale', request, query)).result,
+      async (reads) => (await groupSpans(reads, 'stale', request, query)).result,
     );
     await pair.compare(
       `histogram of ${description}`,

@@ -9,6 +9,7 @@ import { everySpan, matchName, type SpanCondition } from '../../src/query/langua
 import { createStepsWithin, type TimeSteps } from '../../src/query/time/time-steps.ts';
 import type { Consistency } from '../../src/service/views/consistency.ts';
 import type { NodeReadApi } from '../../src/service/trace-store.ts';
+import { groupSpans } from '../../src/service/span-groups.ts';
 import { type ClientOptions, type ClientTarget, finalCheckClient } from './client.ts';
 import { findAccuracyError } from './count-accuracy.ts';
 import {
@@ -196,7 +197,7 @@ export class CountClients {
     const isJoin = progress !== undefined && this.#options.random.below(2) === 0;
     const { consistency, result } = await (isJoin
       ? groupByJoin(reads, request, query)
-      : statistics.groupSpans(requestedConsistency, request, query));
+      : groupSpans(reads, requestedConsistency, request, query));
     const series = [
       ...result.groups.map(({ value, calls }) => ({ name: value, calls })),
       // No other spans start in these minutes, so any count here is a violation.

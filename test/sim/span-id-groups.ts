@@ -5,6 +5,7 @@ import { everySpan } from '../../src/query/language/query.ts';
 import { createSingleStep } from '../../src/query/time/time-steps.ts';
 import type { Consistency } from '../../src/service/views/consistency.ts';
 import type { NodeReadApi } from '../../src/service/trace-store.ts';
+import { groupSpans } from '../../src/service/span-groups.ts';
 
 export interface SpanIdGroups {
   readonly countsById: ReadonlyMap<string, number>;
@@ -21,7 +22,7 @@ const limit = 10_000;
 
 export async function groupBySpanId(reader: NodeReadApi, consistency: Consistency | null): Promise<SpanIdGroups> {
   const request = { key: { attribute: 'span' }, steps, limit };
-  const { result } = await reader.statistics.groupSpans(consistency, request, { kind: 'some', spans: everySpan });
+  const { result } = await groupSpans(reader, consistency, request, { kind: 'some', spans: everySpan });
   const { groups, counted, summarisedFrom } = result;
   return {
     countsById: new Map(groups.map(({ value, calls: [count = 0] }) => [value, count])),

@@ -1,6 +1,9 @@
 /** `GET /api/v1/aggregate`: any measures of the matching spans, by group and over time (docs/explore.md). */
 import type { FastifyInstance } from 'fastify';
+import { badRequest } from '../../common/errors.ts';
+import { nsPerMs } from '../../common/units.ts';
 import { encodeTable } from '../../query/measure/table-encoding.ts';
+import { listStepStartsMs } from '../../query/time/step-grid.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { noPrices } from '../prices/prices.ts';
 import { runAggregateReport } from '../report/aggregate-report.ts';
@@ -32,8 +35,13 @@ export async function aggregateRoutes(
         return result;
       }
       const { consistency, selectedGroups, groupPartition, rowPartition, valuePartition, distinctState } = query;
+      const { originMs } = query;
+      const leadMs = Number(request.time.fromNs / nsPerMs) - (originMs ?? 0);
+      if (originMs !== null && (leadMs < 0 || leadMs >= (request.stepMs ?? Infinity)))
+        throw badRequest('originMs must be less than one step before "from"');
       const { result, ...freshness } = await reads.statistics.tabulateSpans(consistency, {
         ...request,
+        originMs,
         selectedGroups,
         groupPartition,
         rowPartition,
@@ -48,7 +56,7 @@ export async function aggregateRoutes(
       return encodeCellTabulation({
         ...result,
         table,
-        stepStartsMs: request.zonedSteps?.startsMs,
+        stepStartsMs: listStepStartsMs(result.table.plan.grid),
         reportsArchivedGap: true,
       });
     });

@@ -6,7 +6,7 @@ import type { RetainedTabulation } from '../../service/statistics.ts';
 /** Its keys are part of the wire format. */
 export interface CellTabulation extends Omit<RetainedTabulation, 'table'> {
   readonly table: EncodedMeasureTable;
-  /** Present if the steps depend on the time zone. */
+  /** The steps that the cell has used. Release 1.2.0 sends them only if they depend on the time zone. */
   readonly stepStartsMs?: readonly number[] | undefined;
   /** Without this, a gateway of release 1.2.0 estimates the gap `expired; archived=true` itself. */
   readonly reportsArchivedGap: true;

@@ -4,6 +4,7 @@
  */
 import { summarizeDurations } from '../../common/duration-histogram.ts';
 import type { GroupStatistics, GroupsResponse } from '../../common/api-types.ts';
+import { hasGap } from '../../common/gaps.ts';
 import { needsWholeSpans } from '../../query/values/group-values.ts';
 import { computeMaxSeries } from '../../query/counts.ts';
 import { narrowQuery, buildDurationCondition } from '../../query/language/query-rewrites.ts';
@@ -14,9 +15,9 @@ import {
   buildOtherGroupsCondition,
   buildGroupCondition,
 } from '../../query/language/group-key.ts';
-import type { SpanSeries } from '../../query/statistics/grouped-spans.ts';
 import type { SpanCondition } from '../../query/language/query.ts';
 import type { Consistency, AggregationResult } from '../../service/views/consistency.ts';
+import { groupSpans, type SpanSeries } from '../../service/span-groups.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import { resolveAggregationRange, resolveSteps } from '../parameters/time-range.ts';
 import type { QueryParameters } from '../v1/route.ts';
@@ -37,8 +38,12 @@ export async function findGroups(
   const traces = durationCondition === null ? parsedQuery.traces : narrowQuery(parsedQuery.traces, durationCondition);
   const steps = resolveSteps(query, resolveAggregationRange(query, nowMs, parsedQuery.lastMs));
   const groupRequest = { key, steps, limit: Math.min(query.limit, computeMaxSeries(steps.count)) };
-  const { result, ...freshness } = await reads.statistics.groupSpans(consistency, groupRequest, traces);
+  const { result, ...freshness } = await groupSpans(reads, consistency, groupRequest, traces);
   const { groups, others: otherGroups, without: missingKeyGroup, ...rest } = result;
+  // Log records in other cells can change which spans match. The bounds of a histogram allow for that.
+  const bounds = hasGap(freshness.gaps, 'split-records')
+    ? (await reads.statistics.computeHistogram(consistency, steps, traces)).result
+    : result;
   const toGroup = ({ fineDurations, ...counts }: SpanSeries, condition: SpanCondition | null): GroupStatistics => ({
     query: condition === null ? null : formatGroupQuery(traces, condition),
     ...counts,
@@ -54,6 +59,7 @@ export async function findGroups(
       others: otherGroups === null ? null : toGroup(otherGroups, buildOtherGroupsCondition(key, values)),
       without: missingKeyGroup === null ? null : toGroup(missingKeyGroup, buildMissingKeyCondition(key)),
       ...rest,
+      counted: bounds.counted,
     },
     ...freshness,
   };

@@ -3,7 +3,7 @@ import { z } from 'zod';
 import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { measureSyntax, parseMeasure } from '../../common/measures.ts';
-import { MiB } from '../../common/units.ts';
+import { minuteMs, MiB } from '../../common/units.ts';
 import type { KeyPartition } from '../../query/budget/key-partition.ts';
 import { defaultGroupLimit } from '../../query/measure/report/group-ranking.ts';
 import { distinctStates } from '../../query/measure/measure-plan.ts';
@@ -46,6 +46,12 @@ export function checkSingleKey(name: string, text: string): string {
   throw badRequest(
     `${name} takes one key: repeat the parameter for several, or quote an attribute whose name has a comma`,
   );
+}
+
+function parseOriginMs(value: unknown): number | null {
+  if (value === undefined) return null;
+  if (typeof value === 'string' && /^\d{1,15}$/.test(value) && Number(value) % minuteMs === 0) return Number(value);
+  throw badRequest('originMs must be the start of a minute, in milliseconds since the Unix epoch');
 }
 
 function parseGroupHashes(value: unknown): number[] | null {
@@ -104,6 +110,7 @@ export const aggregateRoute = {
       'Estimate distinct counts above 10,000, with a standard error of 1%. This works for any number of values. An error has `canEstimate: true` if this would avoid it.',
     ),
     mergeable: booleanField('Return intermediate state in an internal format. Gateways use it to merge their cells.'),
+    originMs: field(optionalString, 'The start of the first step of `mergeable`, in milliseconds.', parseOriginMs),
     selectedGroups: field(optionalString, 'The hashes of the groups that `mergeable` keeps apart.', parseGroupHashes),
     groupPartition: field(optionalString, 'The hash partition of the groups that `mergeable` ranks.', parsePartition),
     rowPartition: field(

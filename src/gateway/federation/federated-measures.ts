@@ -27,7 +27,7 @@ import {
 import { MeasureTable } from '../../query/measure/measure-table.ts';
 import { mergeEncodedTable } from '../../query/measure/table-encoding.ts';
 import { selectMeasuredRecords, tabulateSpans } from '../../query/measure/tabulate-spans.ts';
-import { getStepRange } from '../../query/time/step-grid.ts';
+import { getStepRange, listStepStartsMs } from '../../query/time/step-grid.ts';
 import type { RetainedTabulation } from '../../service/statistics.ts';
 import { type AggregationResult, type Consistency, withFreshness } from '../../service/views/consistency.ts';
 import {
@@ -145,21 +145,28 @@ async function* fetchTabulations(
     const responses = await fanOut.fetchAll(routes.aggregateSpans.path, { ...parameters, ...overrides });
     return responses.map(({ body }) => decodeCellTabulation(body));
   };
-  if (query.zonedSteps === undefined || query.stepMs === null) {
+  const grid = createMeasureGrid(query);
+  const { zonedSteps, stepMs = null } = query;
+  const hasDefaultOrigin = grid.originNs === createMeasureGrid({ ...query, originMs: null }).originNs;
+  if (stepMs === null || (zonedSteps === undefined && hasDefaultOrigin)) {
     for (const cell of await fetchAll({})) yield [cell, 0];
     return;
   }
-  const { timeZone, step, startsMs } = query.zonedSteps;
-  const cells = await fetchAll({ timeZone, step }).catch((error: unknown) => {
+  const stepParameters =
+    zonedSteps === undefined
+      ? { originMs: query.originMs ?? null }
+      : { timeZone: zonedSteps.timeZone, step: zonedSteps.step };
+  const cells = await fetchAll(stepParameters).catch((error: unknown) => {
     if (!isBadRequest(error)) throw error;
     return null;
   });
+  const startsMs = listStepStartsMs(grid);
   if (cells?.every(({ stepStartsMs }) => stepStartsMs?.join() === startsMs.join()) === true) {
     for (const cell of cells) yield [cell, 0];
     return;
   }
-  // A cell has another version of the time zone database. Each step then needs its own request.
-  const grid = createMeasureGrid(query);
+  // A cell has another version of the time zone database, or runs release 1.2.0, which ignores `originMs`. Each step
+  // then needs its own request.
   for (let position = grid.count - 1; position >= 0; position -= 1) {
     const range = formatRangeParameters(getStepRange(grid, position));
     for (const cell of await fetchAll({ ...range, step: null })) yield [cell, position];

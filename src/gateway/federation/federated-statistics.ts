@@ -1,6 +1,5 @@
 /** Listings and statistics across cells. Each cell counts its own spans, and the gateway merges the counts. */
 import { createBugError, QuorateError } from '../../common/errors.ts';
-import { limits } from '../../common/limits.ts';
 import { nsPerMs } from '../../common/units.ts';
 import { type AttributeNameList, mergeAttributeNames } from '../../query/statistics/attribute-names.ts';
 import { attributeValueAggregation, type AttributeValueList } from '../../query/statistics/attribute-values.ts';
@@ -10,7 +9,6 @@ import {
   type Grouping,
   callRateAggregation,
 } from '../../query/statistics/call-rates.ts';
-import { groupAggregation, type SpanGroupsResult } from '../../query/statistics/grouped-spans.ts';
 import { type ConditionList, mergeConditions } from '../../query/statistics/suggestions.ts';
 import { histogramAggregation, type HistogramResult } from '../../query/statistics/span-histogram.ts';
 import { baselineAggregation, type BaselinesResult } from '../../query/statistics/baselines.ts';
@@ -22,7 +20,6 @@ import {
 import { CallGraphBuilder, type SampledCallGraph } from '../../query/service-map/call-graph.ts';
 import { addToCount, sumCounts } from '../../query/counts.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
-import { formatGroupKey, selectKeyRecords } from '../../query/language/group-key.ts';
 import { spanKinds } from '../../query/language/keywords.ts';
 import {
   createSingleStep,
@@ -45,12 +42,12 @@ import type { FederatedSearchService } from './federated-searches.ts';
 import { type MeasureOptions, tabulateCells } from './federated-measures.ts';
 import { hasGap } from '../../common/gaps.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
-import { everySpan, type SpanCondition, type TraceCondition } from '../../query/language/query.ts';
+import { everySpan, type TraceCondition } from '../../query/language/query.ts';
 import { toRecordCondition } from '../../query/language/record-condition.ts';
 import { relaxRecordTests } from './duplicate-spans.ts';
 import { findSplitCalls } from './split-calls.ts';
 import { withSplitRecordGaps } from './unjoined-traces.ts';
-import { computeTraceHistogram, groupTraceSpans } from '../../service/trace-statistics.ts';
+import { computeTraceHistogram } from '../../service/trace-statistics.ts';
 
 /** Up to these sizes, the service map is built from complete traces, so it includes the calls that cross cells. */
 const maxExactMapSpans = 5_000;
@@ -60,12 +57,6 @@ const maxExactMapTraces = 500;
 const namesOnlyParameter = { namesOnly: 'true' } as const;
 
 type NodeStatistics = TraceReadApi['statistics'];
-
-interface CountRequest {
-  readonly query: TraceCondition;
-  readonly steps: TimeSteps;
-  readonly visitedRecords?: SpanCondition | undefined;
-}
 
 export function createFederatedStatistics(options: MeasureOptions, searches: FederatedSearchService): NodeStatistics {
   const runAggregation = <Result extends object>(
@@ -126,18 +117,6 @@ export function createFederatedStatistics(options: MeasureOptions, searches: Fed
           limit,
         ),
       ),
-    groupSpans: (consistency, request, query) => {
-      if (!hasOnlySpanConditions(query)) return groupTraceSpans(searches, consistency, request, query);
-      const { key, steps } = request;
-      const visitedRecords = selectKeyRecords([key]);
-      return runCount(consistency, { query, steps, visitedRecords }, async (fanOut) => {
-        const q = formatQuery({ traces: query, lastMs: null });
-        const by = formatGroupKey(key);
-        const parameters = { q, by, limit: limits.statisticsSeriesMax };
-        const results = await fetchForSteps<SpanGroupsResult>(fanOut, '/api/v1/groups', steps, parameters);
-        return groupAggregation.merge(results, request);
-      });
-    },
     tabulateSpans: (consistency, query) => tabulateCells(options, searches, consistency, query),
     findUnaddressedCalls: (consistency, time) =>
       runAggregation(consistency, (fanOut) => fetchCallGraph(fanOut, consistency, time)),
@@ -154,21 +133,21 @@ export function createFederatedStatistics(options: MeasureOptions, searches: Fed
       ),
     computeHistogram: (consistency, steps, query) =>
       hasOnlySpanConditions(query)
-        ? runCount(consistency, { query, steps }, (fanOut) => fetchHistogram(fanOut, steps, query))
+        ? countSpansByStep(consistency, steps, query)
         : computeTraceHistogram(searches, consistency, steps, query),
   };
 
   return statistics;
 
   /** If log records in other cells can change which spans match, the bounds allow for any outcome of their tests. */
-  async function runCount<Result extends Pick<HistogramResult, 'counted'>>(
+  async function countSpansByStep(
     consistency: Consistency | null,
-    { query, steps, visitedRecords }: CountRequest,
-    fetchResult: (fanOut: CellFanOut) => Promise<Result>,
-  ): Promise<AggregationResult<Result>> {
+    steps: TimeSteps,
+    query: TraceCondition,
+  ): Promise<AggregationResult<HistogramResult>> {
     const condition = getPrimarySpanCondition(query);
-    const spans = { condition, time: steps.time, visitedRecords };
-    const count = await withSplitRecordGaps(options, consistency, spans, runAggregation(consistency, fetchResult));
+    const histogram = runAggregation(consistency, (fanOut) => fetchHistogram(fanOut, steps, query));
+    const count = await withSplitRecordGaps(options, consistency, { condition, time: steps.time }, histogram);
     const dependsOnRecords = toRecordCondition(condition, { includesNegated: true }) !== null;
     if (!dependsOnRecords || !hasGap(count.gaps, 'split-records')) return count;
     const atMost = await CellFanOut.run(options, consistency, async (fanOut) => {

@@ -30,9 +30,6 @@ function withDeadline(view: ReadView, request: AggregateRequest): AggregateReque
   return { ...request, deadlineMs, allowsPartialRollups: true };
 }
 
-/** Whether a result covers all spans, apart from possible duplicates. */
-const isComplete = ({ uncountedWindows }: Aggregated<unknown>): boolean => uncountedWindows.length === 0;
-
 /**
  * During a long scan, `onProgress` periodically receives the partial result. Throws a PatternError if the condition has
  * an invalid or oversized pattern.
@@ -45,22 +42,11 @@ export async function aggregate<Result extends object>(
 ): Promise<Aggregated<Result>> {
   const request = withDeadline(view, aggregateRequest);
   const windows = await view.rollupWindows(request.grid.time);
-  let aggregator = createAggregator();
-  let result =
-    request.source === 'spans' ? null : await readRollups(view, windows, request, aggregator, createAggregator);
+  const result =
+    request.source === 'spans' ? null : await readRollups(view, windows, request, createAggregator(), createAggregator);
+  if (result !== null) return result;
   const indexWindows = windows.map((window) => window.unpurged ?? window);
-  if (result === null) {
-    aggregator = createAggregator();
-    result = await new AggregateScan(view, request, aggregator).scanAll(indexWindows, onProgress);
-    if (!isComplete(result)) return result;
-  }
-  // A result that lacks some names is more useful than one that lacks spans, so a refinement counts only if it finishes.
-  for (let next = aggregator.refine?.() ?? null; next !== null; next = next.refine?.() ?? null) {
-    const refined = await new AggregateScan(view, request, next).scanAll(indexWindows);
-    if (!isComplete(refined)) break;
-    result = refined;
-  }
-  return result;
+  return new AggregateScan(view, request, createAggregator()).scanAll(indexWindows, onProgress);
 }
 
 /** Like `aggregate`, but resolves with null if the rollups cannot produce the result. */

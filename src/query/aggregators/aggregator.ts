@@ -96,8 +96,6 @@ export interface Aggregator<Result, SpanGroup extends Group = Group> {
   /** Receives the groups of a batch, largest first, before its summaries. For aggregators that limit their groups. */
   reserve?(groups: readonly SpanGroup[]): void;
   add(group: SpanGroup, step: number, spans: SpanSummary): void;
-  /** Returns an empty aggregator if a scan with it would complete the result, and otherwise null. */
-  refine?(): Aggregator<Result, SpanGroup> | null;
   result(): Result;
 }
 

@@ -36,6 +36,8 @@ export interface MeasureQuery {
   readonly by?: readonly string[];
   /** A whole number of seconds. Without it, there are no series. */
   readonly stepMs?: number | null;
+  /** The start of the first step, less than one step before `time`. By default, it is aligned as `createMeasureGrid` describes. */
+  readonly originMs?: number | null;
   /** With these, `stepMs` is only the usual length of a step. */
   readonly zonedSteps?: ZonedSteps;
   /** The operand whose distribution is reported. */
@@ -50,6 +52,8 @@ export interface MeasureQuery {
   readonly valuePartition?: KeyPartition | null;
   /** Prices the model calls for the measure `cost`. Without it, only the costs that spans report are known. */
   readonly estimateCost?: CallCostEstimator;
+  /** Whether to use rollups even for few spans, because the caller needs no exact percentiles. */
+  readonly prefersRollups?: boolean;
   /** If false, workers do not cache their partial results. */
   readonly isCached?: boolean;
   /** Defaults to `sketches`. */
@@ -121,8 +125,8 @@ function parseNumericAttributes(operand: string): string[] {
 }
 
 /** Steps of whole minutes or hours are aligned to them, which lets rollups answer. */
-export function createMeasureGrid(query: Pick<MeasureQuery, 'time' | 'stepMs' | 'zonedSteps'>): StepGrid {
-  const { time, stepMs = null, zonedSteps } = query;
+export function createMeasureGrid(query: Pick<MeasureQuery, 'time' | 'stepMs' | 'originMs' | 'zonedSteps'>): StepGrid {
+  const { time, stepMs = null, originMs = null, zonedSteps } = query;
   if (stepMs === null) return toSingleStepGrid(time);
   if (zonedSteps !== undefined) {
     const startsNs = zonedSteps.startsMs.map((ms) => BigInt(ms) * nsPerMs);
@@ -135,7 +139,8 @@ export function createMeasureGrid(query: Pick<MeasureQuery, 'time' | 'stepMs' | 
     };
   }
   const unitNs = BigInt([hourMs, minuteMs].find((unitMs) => stepMs % unitMs === 0) ?? 1_000) * nsPerMs;
-  const [originNs, stepNs] = [time.fromNs - (time.fromNs % unitNs), BigInt(stepMs) * nsPerMs];
+  const originNs = originMs === null ? time.fromNs - (time.fromNs % unitNs) : BigInt(originMs) * nsPerMs;
+  const stepNs = BigInt(stepMs) * nsPerMs;
   return { originNs, stepNs, count: Math.max(1, Number((time.toNs - originNs + stepNs - 1n) / stepNs)), time };
 }
 

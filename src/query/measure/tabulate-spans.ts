@@ -69,7 +69,7 @@ export async function tabulateSpans(view: SearchOptions, query: TabulationReques
     isSpanQuery &&
     !needsWholeTraces(plan) &&
     canMeasureRollups(query, plan) &&
-    estimateScanBytes(query.time, view) > limits.aggregateScanBytesMax;
+    (query.prefersRollups === true || estimateScanBytes(query.time, view) > limits.aggregateScanBytesMax);
   let tabulation = prefersRollups ? await tabulateRollups(view, query, plan) : null;
   if (tabulation === null) {
     const table = new MeasureTable(plan, { memory: view.memory });

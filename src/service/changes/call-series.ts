@@ -22,15 +22,17 @@ import type { TraceCondition } from '../../query/language/query.ts';
 import { createStepsWithin } from '../../query/time/time-steps.ts';
 import type { SpanSlice } from '../../query/spans/span-slice.ts';
 import { type TimeRangeNs, toTimeRangeNs } from '../../query/time/time-range.ts';
+import type { MeasureReads } from '../measure-passes.ts';
 import type { SearchService } from '../searches.ts';
+import { groupSpans } from '../span-groups.ts';
 import type { StatisticsService } from '../statistics.ts';
 import type { MinuteRange } from './change-detection.ts';
 import { selectSlowCalls } from './change-queries.ts';
 
 /** The read operations of one client, limited to the services that it may see. */
-export interface ChangeReads {
+export interface ChangeReads extends Pick<MeasureReads, 'executor'> {
   readonly searches: Pick<SearchService, 'readPage'>;
-  readonly statistics: Pick<StatisticsService, 'computeHistogram' | 'groupSpans'>;
+  readonly statistics: Pick<StatisticsService, 'computeHistogram' | 'tabulateSpans'>;
 }
 
 export interface CountContext {
@@ -113,7 +115,7 @@ async function readDurations(
   requireTimeLeft(context);
   const steps = createStepsWithin(toTimeRange(range), minuteMs);
   const request = { key: { field: 'service' }, steps, limit: 1 } as const;
-  const { result } = await context.reads.statistics.groupSpans(null, request, query);
+  const { result } = await groupSpans(context.reads, null, request, query);
   const { groups, others, without, summarisedFrom } = result;
   if (summarisedFrom === null || summarisedFrom <= steps.fromMs)
     return mergeDurations([...groups, others, without].map((group) => group?.fineDurations ?? null));

@@ -56,7 +56,7 @@ const cases: readonly (readonly [tool: string, args: Record<string, unknown>, re
   ['list_calls', {}, 'readServiceMap'],
   ['list_attributes', {}, 'listAttributeNames'],
   ['list_attributes', { key }, 'listAttributeValues'],
-  ['group_spans', { query: '', by: key }, 'groupSpans'],
+  ['group_spans', { query: '', by: key }, 'tabulateSpans'],
   ...['table', 'csv', 'json'].map((format) => ['aggregate_spans', { query: '', format }, 'tabulateSpans'] as const),
 ];
 

@@ -39,7 +39,7 @@ test.each([
   ['conditions', 'suggestConditions', { more: true }, 'limit'],
   ['map', 'readServiceMap', { sample: { spans: 1, of: 2 } }, 'sample'],
   ['usual', 'computeBaselines', { summarisedFrom: 1 }, 'time'],
-  ['groups?by=service', 'groupSpans', { summarisedFrom: 1 }, 'time'],
+  ['groups?by=service', 'tabulateSpans', { completeFromMs: Infinity }, 'time'],
   ['traces/histogram', 'computeHistogram', { searchedTo: '1' }, 'time'],
 ])('/%s has a gap, and fails a command, if %s returns %j', async (path, method, fields, reason) => {
   inject(StatisticsService.prototype, method, 'result', fields);

@@ -2,7 +2,6 @@
 import { expect, test } from 'vitest';
 import { serviceGrouping, countCalls, createSingleServiceGrouping } from '../../../src/query/statistics/call-rates.ts';
 import { sumCounts } from '../../../src/query/counts.ts';
-import { groupSpans } from '../../../src/query/statistics/grouped-spans.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { computeSpanHistogram } from '../../../src/query/statistics/span-histogram.ts';
 import { createStepsBetween } from '../../../src/query/time/time-steps.ts';
@@ -17,6 +16,7 @@ import {
 import { encodeAttribute } from '../../support/shop-model.ts';
 import { getRollupWindows } from '../node-windows.ts';
 import { createTestView } from '../stored-windows.ts';
+import { groupInView } from '../view-groups.ts';
 
 const entryCount = 60;
 const minuteMs = 60_000;
@@ -54,7 +54,7 @@ test('reads only the blocks that contain a service with an overlong name', async
   const windows = getRollupWindows(node, readCounts);
   const grouping = { key: { field: 'service' }, steps, limit: 10 } as const;
   const result = await node.machine.wait(
-    groupSpans(createTestView(windows, platform), parseQuery('').traces, grouping),
+    groupInView(createTestView(windows, platform), parseQuery('').traces, grouping),
   );
   expect(result.groups.map(({ value, calls }) => [value, sumCounts(calls)])).toEqual([
     ['cart', countByService('cart')],

@@ -1,15 +1,14 @@
 /** A scan is exact whenever it can finish by its deadline, and is marked as partial otherwise. */
 import { beforeAll, expect, test, vi } from 'vitest';
 import { nsPerMinute } from '../../../src/common/units.ts';
-import { groupSpans } from '../../../src/query/statistics/grouped-spans.ts';
 import type { ReadView } from '../../../src/query/read-view.ts';
-import { computeCompleteFromMs } from '../../../src/query/rollups/rollups.ts';
 import { type BaseMetric, listBaseMetrics, type MetricResult, SpanMetric } from '../../../src/query/traceql/metrics.ts';
 import { parseTraceql } from '../../../src/query/traceql/parse.ts';
 import { EngineCluster, packingNode } from './engine-cluster.ts';
 import { allSpans, createSpan, lastHour, listNumbers, minuteSteps } from './plain-spans.ts';
 import { tabulateSpans } from '../../../src/query/measure/tabulate-spans.ts';
 import { measureSpans } from '../../../src/service/measure-spans.ts';
+import { groupInView } from '../../query/view-groups.ts';
 
 const spansPerMinute = 10;
 let cluster: EngineCluster;
@@ -40,8 +39,8 @@ function readWithin<Result extends object>(
   );
 }
 
-const countByUser = (view: ReadView): ReturnType<typeof groupSpans> =>
-  groupSpans(view, allSpans, { key: { attribute: 'user' }, steps: minuteSteps, limit: 10 });
+const countByUser = (view: ReadView): ReturnType<typeof groupInView> =>
+  groupInView(view, allSpans, { key: { attribute: 'user' }, steps: minuteSteps, limit: 10 });
 
 function countWithTraceql(view: ReadView): Promise<MetricResult> {
   const [base] = listBaseMetrics(parseTraceql('{ span.user = "ada" } | count_over_time()'));
@@ -57,15 +56,15 @@ const [shortBudgetMs, longBudgetMs] = [12, 3_000];
 test('a scan that can finish is exact', async () => {
   const expected = listNumbers(60).fill(spansPerMinute);
   const groups = await readWithin(longBudgetMs, countByUser);
-  expect(groups).toMatchObject({ groups: [{ calls: expected }], counted: 'all', uncountedWindows: [] });
+  expect(groups).toMatchObject({ groups: [{ calls: expected }], counted: 'all', summarisedFrom: null });
   const metric = await readWithin(longBudgetMs, countWithTraceql);
   expect(metric).toMatchObject({ searchedToNs: null, repeated: 0 });
   expect(listCounts(metric)).toEqual(expected);
 });
 
 test('a scan that times out reports from when its counts are complete', async () => {
-  const { groups, counted, uncountedWindows } = await readWithin(shortBudgetMs, countByUser);
-  const firstCompleteStep = ((computeCompleteFromMs(uncountedWindows) ?? 0) - minuteSteps.fromMs) / minuteSteps.stepMs;
+  const { groups, counted, summarisedFrom } = await readWithin(shortBudgetMs, countByUser);
+  const firstCompleteStep = Math.ceil(((summarisedFrom ?? 0) - minuteSteps.fromMs) / minuteSteps.stepMs);
   expect(firstCompleteStep).toBeGreaterThan(0);
   expect(firstCompleteStep).toBeLessThan(60);
   expect(counted).toBe('all');

@@ -14,6 +14,7 @@ import { DuplicateMarker } from '../../../src/replication/maintenance/duplicate-
 import { duplicatesKey } from '../../../src/store/index/index-records.ts';
 import { getUint32 } from '../../../src/store/record.ts';
 import { CorruptEntryError } from '../../../src/store/storage-errors.ts';
+import { groupSpans } from '../../../src/service/span-groups.ts';
 import { matchesSpanCondition, type NaiveSpan, parseNaiveSpans } from '../../query/naive-search.ts';
 import { generateSpanCondition } from '../../query/random-query.ts';
 import { epochMs } from '../../sim/platform/clock.ts';
@@ -270,7 +271,7 @@ test('counts of spans with unusual encodings agree with lookups in every storage
     const query = { kind: 'some', spans: condition } as const;
     const expected = recentSpans.filter((span) => matchesSpanCondition(span, condition)).length;
     for (const { id, runningStore } of cluster.nodes) {
-      const { result } = await cluster.scheduler.complete(runningStore.statistics.groupSpans('stale', request, query));
+      const { result } = await cluster.scheduler.complete(groupSpans(runningStore, 'stale', request, query));
       const label = `${formatQuery({ traces: query, lastMs: null })} on ${id}`;
       expect([sumCounts(result.without?.calls ?? []), result.counted], label).toEqual([expected, 'all']);
     }

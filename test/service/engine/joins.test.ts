@@ -14,6 +14,7 @@ import { createStepsWithin } from '../../../src/query/time/time-steps.ts';
 import { findLongestTraces } from '../../../src/query/search/longest-traces.ts';
 import type { TimeRangeNs } from '../../../src/query/time/time-range.ts';
 import { measureSpans } from '../../../src/service/measure-spans.ts';
+import { groupSpans } from '../../../src/service/span-groups.ts';
 import type { NaiveSpan } from '../../query/naive-search.ts';
 import type { PlainAttributes } from '../../support/json-logs.ts';
 import { EngineCluster, packingNode } from './engine-cluster.ts';
@@ -43,7 +44,7 @@ async function count({ scheduler, nodes: [{ runningStore: store }] }: EngineClus
   const measures = [parseMeasure('sum(cents)')];
   const { result, gaps } = await scheduler.complete(measureSpans(store, 'stale', { traces, time, measures }));
   const grouping = { key: { attribute: 'currency' }, steps, limit: 10 };
-  const groups = await scheduler.complete(store.statistics.groupSpans('stale', grouping, traces));
+  const groups = await scheduler.complete(groupSpans(store, 'stale', grouping, traces));
   const histogram = await scheduler.complete(store.statistics.computeHistogram('stale', steps, traces));
   const currencies = Object.fromEntries(groups.result.groups.map(({ value, calls }) => [value, sumCounts(calls)]));
   const { spans, values } = result.total;

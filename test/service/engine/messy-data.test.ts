@@ -218,7 +218,7 @@ describe('log records', () => {
   test.each([
     ['few', 10, limits.joinedRecordBytesMax],
     ['many', 2_010, limits.joinedRecordBytesMax],
-    ['too many for memory', 200, 50_000],
+    ['too many for memory', 200, 60_000],
   ])('cause only their own traces to be assembled if they are %s', async (_, recordCount, joinedRecordBytesMax) => {
     const cluster = await startWithRecords(recordCount);
     overrideLimits({ joinedRecordBytesMax });

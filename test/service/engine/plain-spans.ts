@@ -2,7 +2,7 @@
 import type { CountAccuracy } from '../../../src/common/api-types.ts';
 import { minuteMs, nsPerMinute } from '../../../src/common/units.ts';
 import { getMaxDuplicates } from '../../../src/query/count-bounds.ts';
-import type { SpanGroupsResult } from '../../../src/query/statistics/grouped-spans.ts';
+import { groupSpans, type SpanGroupsResult } from '../../../src/service/span-groups.ts';
 import { sumCounts } from '../../../src/query/counts.ts';
 import { parseGroupKey } from '../../../src/query/language/group-key.ts';
 import { everySpan } from '../../../src/query/language/query.ts';
@@ -44,7 +44,7 @@ export const listNumbers = (count: number, first = 0): number[] => Array.from({ 
 
 export async function readGroups(cluster: EngineCluster, node: ClusterNode, by: string): Promise<SpanGroupsResult> {
   const request = { key: parseGroupKey(by), steps: minuteSteps, limit: 100 };
-  return (await cluster.scheduler.complete(node.runningStore.statistics.groupSpans('stale', request, allSpans))).result;
+  return (await cluster.scheduler.complete(groupSpans(node.runningStore, 'stale', request, allSpans))).result;
 }
 
 /** Returns the number of spans in each group. */

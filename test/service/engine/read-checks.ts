@@ -23,7 +23,7 @@ import {
 import type { MeasureRequest } from '../../../src/query/measure/report/group-ranking.ts';
 import { MeasureTable } from '../../../src/query/measure/measure-table.ts';
 import { createStepsWithin, type TimeSteps } from '../../../src/query/time/time-steps.ts';
-import type { SpanSeries } from '../../../src/query/statistics/grouped-spans.ts';
+import { groupSpans, type SpanSeries } from '../../../src/service/span-groups.ts';
 import { type TimeRangeNs, toTimeRangeNs } from '../../../src/query/time/time-range.ts';
 import { type BaseMetric, listBaseMetrics } from '../../../src/query/traceql/metrics.ts';
 import { parseTraceql } from '../../../src/query/traceql/parse.ts';
@@ -257,7 +257,7 @@ async function checkGroups(trial: Trial): Promise<void> {
   const selection = pickSelection(trial, `groups by ${JSON.stringify(key)}`);
   const { condition, query, steps, matches, label } = selection;
   const limit = random.pick([2, 100]);
-  const { result } = await api.statistics.groupSpans('stale', { key, steps, limit }, query);
+  const { result } = await groupSpans(api, 'stale', { key, steps, limit }, query);
   expect(result.summarisedFrom, label).toBeNull();
   // Grouping by an attribute is always a scan. A test of the writer can match several copies of one span.
   if (isSettled && 'attribute' in key && !readsWriter(condition)) expect(result.counted, label).toBe('all');

@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { sumCounts } from '../../../src/query/counts.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
+import { groupSpans } from '../../../src/service/span-groups.ts';
 import { bytesField, fixed64Field, messageField, varintField } from '../../support/protobuf-writer.ts';
 import { EngineCluster, openNode } from './engine-cluster.ts';
 import { lastHour, minuteSteps } from './plain-spans.ts';
@@ -25,7 +26,7 @@ test.each(['service:shop', 'version:v7', 'to:ledger'])('%s matches an attribute 
   await cluster.scheduler.complete(runningStore.write(request));
   const grouping = { key: { attribute: 'absent' }, steps: minuteSteps, limit: 1 };
   const { result } = await cluster.scheduler.complete(
-    runningStore.statistics.groupSpans('stale', grouping, parseQuery(query).traces),
+    groupSpans(runningStore, 'stale', grouping, parseQuery(query).traces),
   );
   expect(sumCounts(result.without?.calls ?? [])).toBe(1);
 });

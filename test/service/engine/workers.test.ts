@@ -27,7 +27,7 @@ test('every task is registered for the worker threads under a name of its own', 
   }
 });
 
-test.each(['write-pack', 'verify-pack', 'summarize'])(
+test.each(['write-pack', 'verify-pack', 'measure'])(
   'a node recovers from repeated crashes in the task %s',
   async (task) => {
     const cluster = await EngineCluster.launch([packingNode]);
@@ -38,7 +38,7 @@ test.each(['write-pack', 'verify-pack', 'summarize'])(
     for (const trace of listNumbers(12)) await cluster.send(node, [createSpan(trace, { user: 'ada' })]);
     if (task !== 'verify-pack')
       await expect(countGroups(cluster, node, 'user')).rejects.toMatchObject({ code: 'unavailable' });
-    if (task !== 'summarize') {
+    if (task !== 'measure') {
       await cluster.runUntilDone(() => getPackingStatus(node).error !== null);
       expect(getPackingStatus(node)).toMatchObject({ state: 'on', packCount: 0 });
     }

@@ -14,6 +14,11 @@ export interface MeasureRequest extends MeasureQuery {
   readonly timeZone?: string | undefined;
   /** Whether large distinct counts are estimated, which needs little memory. */
   readonly isEstimate?: boolean;
+  /**
+   * With `groups`, the spans that lack the key are listed besides `limit` groups, the rows are those of
+   * `buildCountRows`, and there are no partial results. It requires a single key, and the heat map of the duration.
+   */
+  readonly shape?: 'aggregate' | 'groups';
 }
 
 interface RankedGroup {
@@ -21,17 +26,21 @@ interface RankedGroup {
   readonly value: ExactNumber | null;
 }
 
+const missingKeyId = JSON.stringify([null]);
+
 export class GroupRanking {
   groupCount = 0;
   readonly limit: number;
   /** 1 for an ascending order, and -1 for a descending one. */
   readonly direction: number;
+  readonly #listsMissingKey: boolean;
   #top: RankedGroup[] = [];
   /** No group that ranks below this one can be listed. */
   #cutoff: RankedGroup | undefined;
 
-  constructor({ order = 'desc', limit = defaultGroupLimit }: MeasureRequest) {
-    this.limit = limit;
+  constructor({ order = 'desc', limit = defaultGroupLimit, shape }: MeasureRequest) {
+    this.#listsMissingKey = shape === 'groups';
+    this.limit = this.#listsMissingKey ? limit + 1 : limit;
     this.direction = order === 'asc' ? 1 : -1;
   }
 
@@ -43,7 +52,9 @@ export class GroupRanking {
   }
 
   listTopIds(): string[] {
-    return this.#truncate().map(({ id }) => id);
+    const ids = this.#truncate().map(({ id }) => id);
+    if (!this.#listsMissingKey) return ids;
+    return [...ids.filter((id) => id !== missingKeyId).slice(0, this.limit - 1), missingKeyId];
   }
 
   #truncate(): RankedGroup[] {

@@ -11,6 +11,7 @@ import { nsPerMs } from '../../../common/units.ts';
 import { formatKeyQuery, formatOthersQuery } from '../../language/group-query.ts';
 import { listStepStartsMs } from '../../time/step-grid.ts';
 import type { GroupKeyValues } from '../group-keys.ts';
+import { buildCountRows, type ReportRow } from './count-rows.ts';
 import { GroupRanking, type MeasureRequest } from './group-ranking.ts';
 import { buildHeatmap } from './heatmap.ts';
 import { createMeasureReader, getNumberSummary, type MeasureReader } from './measure-reader.ts';
@@ -21,7 +22,10 @@ import { rankGroups } from './rank-groups.ts';
 import { type Bundle, type ReducedTable, reduceTable } from './reduced-table.ts';
 import { Tally, tallyBytesPerYield } from '../../accumulators/tally.ts';
 
-export type MeasureResult = Omit<AggregateResponse, 'counted' | 'isComplete' | 'notSearched' | 'warnings'>;
+export interface MeasureResult extends Omit<AggregateResponse, 'counted' | 'isComplete' | 'notSearched' | 'warnings'> {
+  readonly groups: readonly (AggregateGroup & ReportRow)[];
+  readonly others: ReportRow | null;
+}
 
 type Job<Result> = Generator<void, Result, void>;
 
@@ -59,10 +63,14 @@ export class MeasureReport {
    * groups are those of `earlierRanking`, or else the top ones of the table.
    */
   *build(notSearched: readonly UnsearchedRange[], earlierRanking: GroupRanking | null): Job<MeasureResult> {
-    const { traces, measures, by = [], stepMs = null, timeZone } = this.#request;
-    const { rows, plan } = this.#table;
+    const { traces, by = [], shape } = this.#request;
     const ranking = earlierRanking ?? (yield* rankGroups(this.#table, this.#request, new GroupRanking(this.#request)));
     const keys = ranking.listTopIds().map((id) => JSON.parse(id) as GroupKeyValues);
+    const { groupCount } = ranking;
+    if (shape === 'groups') {
+      const rows = yield* buildCountRows(this.#table, keys);
+      return { ...this.#describe(new Tally(this.#table.rows.layout)), ...rows, groupCount };
+    }
     const reduced = yield* reduceTable(this.#table, keys);
     const listed = keys.map((key) => ({ key, bundles: [] as Bundle[] }));
     for (const bundle of reduced.bundles) for (const group of bundle.groups) listed[group]?.bundles.push(bundle);
@@ -73,7 +81,6 @@ export class MeasureReport {
       otherRows,
       reduced.bundles,
     ]);
-    const missing = plan.keys.map((_, key) => rows.kernel.op.countSpans(rows.address, key));
     // An export has no use for the queries of its many groups.
     const hasQueries = this.#table.plan.rowPartition === null;
     const groups: AggregateGroup[] = [];
@@ -93,22 +100,25 @@ export class MeasureReport {
       otherRows.length === 0 ? null : yield* this.#toRow(yield* sumSection(top.length), othersQuery, notSearched);
     const { total, steps } = yield* sumSection(top.length + 1);
     const totalRow = yield* this.#toRow({ total, steps }, this.#formatQuery([]), notSearched);
+    const heatmap = yield* this.#buildHeatmap(total, steps);
+    return { ...this.#describe(total), groups, others, total: totalRow, groupCount, ...heatmap };
+  }
+
+  /** Returns the fields that precede the rows. `total` gives the number of spans that lack each measure's value. */
+  #describe(total: Tally): Omit<MeasureResult, 'groups' | 'others' | 'total' | 'groupCount'> {
+    const { measures, by = [], stepMs = null, timeZone } = this.#request;
+    const { kernel, address } = this.#table.rows;
     return {
       fromMs: Number(this.#table.plan.grid.originNs / nsPerMs),
       toMs: this.#toMs,
       stepMs,
       ...(timeZone !== undefined && { timeZone, ...(stepMs !== null && { stepStartsMs: this.#stepStartsMs }) }),
-      by: by.map((name, position) => ({ name, missing: missing[position] as number })),
+      by: by.map((name, position) => ({ name, missing: kernel.op.countSpans(address, position) })),
       measures: measures.map((measure, position) => {
         const reader = this.#readers[position] as MeasureReader;
         const [name, unit] = [formatMeasure(measure), getMeasureUnit(measure)];
         return { name, unit, isApproximate: this.#approximateReaders.has(reader), missing: reader.countMissing(total) };
       }),
-      groups,
-      others,
-      total: totalRow,
-      groupCount: ranking.groupCount,
-      ...(yield* this.#buildHeatmap(total, steps)),
     };
   }
 
