@@ -125,7 +125,7 @@ export class TracePager {
   /** Whether a search with `--archive` would cover traces that this search does not. */
   async #hasArchivedTraces(): Promise<boolean> {
     if (this.#parameters['archive'] === 'true') return false;
-    // Older nodes lack this route.
+    // The estimate only adds a hint, so its failure must not fail the search.
     const estimate = await fetchArchiveScanEstimate(this.#url, this.#parameters).catch(() => null);
     return estimate !== null && estimate.hasArchive && (estimate.files > 0 || estimate.sizeHidden === true);
   }

@@ -266,7 +266,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
         ...firstResult,
         nodes: results.flatMap(({ nodes }) => nodes),
         archive: mergePurgeProgress(results),
-        backups: results.flatMap(({ backups = [] }) => backups),
+        backups: results.flatMap(({ backups }) => backups),
         gaps: [...listSkippedCellGaps(admin), ...holdGaps, ...results.flatMap((result) => result.gaps)],
       };
     },

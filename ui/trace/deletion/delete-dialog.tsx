@@ -28,7 +28,7 @@ export function DeleteDialog({ traceId, spanCount, close }: DeleteDialogProps) {
     setError(null);
     try {
       const response = await postJson('/api/v1/deletions', { traceId, ...(ticket.trim() === '' ? {} : { ticket }) });
-      const { gaps = [] } = (await response.json()) as DeletionResult;
+      const { gaps } = (await response.json()) as DeletionResult;
       const warnings = gaps.filter((gap) => gap.mayRemainReadable).map(({ message }) => message);
       if (warnings.length > 0) throw new Error(`The deletion was recorded, but is incomplete. ${warnings.join(' ')}`);
     } catch (deletionError) {

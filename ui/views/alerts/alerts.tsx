@@ -1,7 +1,7 @@
 /** The Alerts view: failed deliveries, and a card for each rule. */
 import './alerts.css';
 import { useEffect } from 'preact/hooks';
-import type { AlertsResponse, AlertDeliveryFailure } from '../../../src/common/alert-types.ts';
+import type { AlertsResponse } from '../../../src/common/alert-types.ts';
 import { sendRequest } from '../../api.ts';
 import { firingRuleCount } from '../../firing-rules.tsx';
 import { formatClock } from '../../format.ts';

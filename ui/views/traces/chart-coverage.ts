@@ -15,7 +15,7 @@ type ListState = Pick<SearchState, 'criteria' | 'traces' | 'trailer'>;
 function getListedFromMs(search: ListState | null): number {
   if (search?.trailer == null || isCappedList(search.criteria.order, search.traces)) return Infinity;
   const { next, truncated, searchedTo } = search.trailer;
-  if (next === null) return truncated === true ? Infinity : 0;
+  if (next === null) return truncated ? Infinity : 0;
   return searchedTo === null ? Infinity : toMs(searchedTo);
 }
 

@@ -45,7 +45,7 @@ export function countListedTraces(
       trailer !== null &&
       !isCappedList(order, traces) &&
       (trailer.skippedFiles ?? []).length === 0 &&
-      ((trailer.next === null && trailer.truncated !== true) ||
+      ((trailer.next === null && !trailer.truncated) ||
         (trailer.searchedTo !== null && BigInt(trailer.searchedTo) < fromNs)),
   };
 }

@@ -75,7 +75,7 @@ async function fetchList(
     control.onProgress({ rows: traces.length, fraction: null });
   }
   const omissions = [
-    ...(trailer.truncated === true ? ['The search ended early.'] : []),
+    ...(trailer.truncated ? ['The search ended early.'] : []),
     ...(isSpanList && traces.some(({ matches = 0, matching = [] }) => matches > matching.length)
       ? ['Some traces have more matching spans than a search returns.']
       : []),

@@ -17,11 +17,11 @@ export function describeSearchCoverage(
   const skippedFileNames = [...new Set(trailer.skippedFiles?.map(({ name }) => name))];
   if (isCappedList(order, traces))
     sentences.push(
-      `Showing the ${formatCount(rowCount)} ${order} ${isSpanList ? 'spans' : 'traces'}${trailer.truncated === true ? ' found before the search timed out' : ''}.`,
+      `Showing the ${formatCount(rowCount)} ${order} ${isSpanList ? 'spans' : 'traces'}${trailer.truncated ? ' found before the search timed out' : ''}.`,
     );
   else if (trailer.searchedTo !== null && trailer.next !== null)
     sentences.push(`Searched back to ${formatTime(toMs(trailer.searchedTo), zone, { date: true, fraction: false })}.`);
-  else if (trailer.truncated === true && trailer.next === null)
+  else if (trailer.truncated && trailer.next === null)
     sentences.push('The search timed out, so results may be missing. Refresh or narrow the time range.');
   else if (skippedFileNames.length === 0) {
     if (trailer.next !== null && traces.length === 0) sentences.push('The search is incomplete.');

@@ -113,7 +113,7 @@ export const isUnfiltered = ({ q, from, to, over, upTo }: SearchCriteria): boole
 
 /** Whether the search proves that no spans have been stored. Only the newest-first order covers all times. */
 export function isStoreEmpty({ criteria, traces, trailer, error }: SearchState): boolean {
-  const isComplete = error === null && trailer?.next === null && trailer.truncated !== true && !hasExpiredGap(trailer);
+  const isComplete = error === null && trailer?.next === null && !trailer.truncated && !hasExpiredGap(trailer);
   return isComplete && traces.length === 0 && isUnfiltered(criteria) && criteria.order === 'newest';
 }
 
@@ -231,7 +231,7 @@ async function fetchPage(page: PageRequest, isRetry = false): Promise<void> {
       ...(hasNewResults && !isLong ? requestTimes : {}),
     });
     // A search of the archive is expensive, so the user decides whether it continues.
-    const mustContinue = trailer.truncated === true && !isLong && existingSearch.criteria.includesArchive !== true;
+    const mustContinue = trailer.truncated && !isLong && existingSearch.criteria.includesArchive !== true;
     if (mustContinue && !abortSignal.aborted) void fetchPage({ cursor: trailer.next, isLong: true });
   } catch (error) {
     update({ error, isLoading: false, traces: existingSearch.traces.length === 0 ? traces : existingSearch.traces });

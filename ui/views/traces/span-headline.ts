@@ -27,7 +27,7 @@ export function buildSpanHeadline(input: HeadlineInput): string {
     const isComplete =
       histogram.sample === undefined
         ? histogram.searchedTo === null
-        : search.trailer.next === null && search.trailer.truncated !== true;
+        : search.trailer.next === null && !search.trailer.truncated;
     return `No ${unit}s${isComplete ? '' : ' found so far'}`;
   }
   if (histogram.sample === undefined)

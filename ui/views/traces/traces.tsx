@@ -268,7 +268,7 @@ function ListFooter({ search, rowCount }: { readonly search: SearchState | null;
   if (search === null) return null;
   const { trailer, traces, isLoading, criteria, progress = null } = search;
   if (progress !== null) return <QueryProgress queries={[{ progress, cancel: cancelLongPage, retry: loadNextPage }]} />;
-  if (trailer === null || (isLoading && (traces.length > 0 || trailer.truncated === true)))
+  if (trailer === null || (isLoading && (traces.length > 0 || trailer.truncated)))
     return <p class="quiet appears">Searching…</p>;
   return (
     <p class={traces.length === 0 ? 'quiet no-results' : 'quiet'}>

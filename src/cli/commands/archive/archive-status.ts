@@ -62,11 +62,11 @@ export function mergeArchiveStatus(
   const { archive } = reports.find(({ id }) => id === queriedStatus.leader) ?? queriedStatus;
   if (archive === null) return null;
   const statuses = [queriedStatus, ...reports].flatMap((report) => report.archive ?? []);
-  const faults = deduplicateFaults(statuses.flatMap((status) => status.faults ?? []));
+  const faults = deduplicateFaults(statuses.flatMap((status) => status.faults));
   return {
     ...archive,
     faults,
-    faultyFiles: Math.max(faults.length, ...statuses.map((status) => status.faultyFiles ?? 0)),
+    faultyFiles: Math.max(faults.length, ...statuses.map((status) => status.faultyFiles)),
   };
 }
 
@@ -93,7 +93,7 @@ function formatArchiveSettings(archive: ArchiveStatus | null): string {
 const minSpansPerMeasuredFile = 10_000;
 
 export function formatArchiveStatus(archive: ArchiveStatus): string {
-  const { place, files, bytes, spans, logRecords = 0, sinceMs, holdsBack: isArchiving, alarm, failure } = archive;
+  const { place, files, bytes, spans, logRecords, sinceMs, holdsBack: isArchiving, alarm, failure } = archive;
   const sinceSuffix = sinceMs === null ? '' : ` since ${formatShortTime(sinceMs)}`;
   const lines = [
     `${place ?? 'archive'}: ${pluralize(files, 'file')}, ${formatBytes(bytes)}, ${formatRowCounts(spans, logRecords)}${sinceSuffix}`,
@@ -122,12 +122,11 @@ function describeQueryRules({ queryRules = [] }: ArchiveStatus): readonly string
     matchedTraces === null ? '-' : formatCount(matchedTraces),
     query,
   ]);
-  const warnings = queryRules.flatMap(
-    ({ name, matchedTraces, warnings: findings = matchedTraces === 0 ? [noMatchWarning] : [] }) =>
-      findings.map(
-        (finding) =>
-          `WARNING: the rule ${name} ${finding === noMatchWarning ? finding.replace(/^It /, '') : `may keep nothing. ${finding}`}`,
-      ),
+  const warnings = queryRules.flatMap(({ name, warnings: findings }) =>
+    findings.map(
+      (finding) =>
+        `WARNING: the rule ${name} ${finding === noMatchWarning ? finding.replace(/^It /, '') : `may keep nothing. ${finding}`}`,
+    ),
   );
   if (new Set(queryRules.map(({ tenant, name }) => `${tenant}/${name}`)).size < queryRules.length)
     warnings.push(
@@ -136,7 +135,7 @@ function describeQueryRules({ queryRules = [] }: ArchiveStatus): readonly string
   return ['', formatTable(['RULE', 'TENANT', 'KEEP', 'SAMPLE', 'LAST DAY', 'QUERY'], rows), ...warnings];
 }
 
-function describeFaultyFiles({ faults = [], faultyFiles = 0 }: ArchiveStatus): readonly string[] {
+function describeFaultyFiles({ faults, faultyFiles }: ArchiveStatus): readonly string[] {
   if (faultyFiles === 0) return [];
   const unlistedFileCount = faultyFiles - faults.length;
   return [

@@ -10,7 +10,7 @@ import type { Hold, SkippedFile } from '../../../store/log/archive-record.ts';
 import { fetchArchiveStatus } from './archive-status.ts';
 import { CommandError, formatDocsCommand } from '../../command.ts';
 import { defineClientCommand } from '../../client/client-command.ts';
-import { fetchJson, hasErrorCode } from '../../client/fetch-json.ts';
+import { fetchJson } from '../../client/fetch-json.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { formatTenantSuffix } from '../../../store/log/hold-list.ts';
 import { archiveChangeSettings } from './change-settings.ts';

@@ -1,6 +1,5 @@
 /** Declares and resolves `--from`, `--to` and `--range` in the user's time zone. The node needs no calendar for that. */
 import { resolveNamedRange, rangeNames } from '../../../common/calendar.ts';
-import type { ReportScope } from '../../../common/report-scope.ts';
 import { findTimeZoneProblem, getLocalTimeZone, isTimeZone } from '../../../common/time-zone.ts';
 import { nsPerMs } from '../../../common/units.ts';
 import type { ResolvedSettings } from '../../../config/command-flags.ts';

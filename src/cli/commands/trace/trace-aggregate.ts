@@ -12,7 +12,6 @@ import { limits } from '../../../common/limits.ts';
 import { measureSyntax } from '../../../common/measures.ts';
 import { describeScope, type ReportScope } from '../../../common/report-scope.ts';
 import { formatWallTime, formatZonedIsoTime } from '../../../common/time-zone.ts';
-import { dayMs } from '../../../common/units.ts';
 import { connectionSettings } from '../../../config/client-flags.ts';
 import { parseCount, createBooleanSetting, createChoiceSetting } from '../../../config/flag-values.ts';
 import { ConfigError, InvalidValue, defineSettings } from '../../../config/settings.ts';

@@ -5,7 +5,6 @@
  */
 import { connectionSettings } from '../../../config/client-flags.ts';
 import { parseCount, createBooleanSetting, createFileSetting } from '../../../config/flag-values.ts';
-import { formatTraceNotFound } from '../../client/fetch-trace.ts';
 import { pluralize } from '../../../common/format.ts';
 import { summarizeGaps } from '../../../service/deletion/gaps.ts';
 import { ConfigError, InvalidValue, defineSettings } from '../../../config/settings.ts';

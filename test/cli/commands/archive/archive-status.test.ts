@@ -17,6 +17,9 @@ const archive = {
   archivedToMs: null,
   holdsBack: true,
   alarm: null,
+  logRecords: 0,
+  faults: [],
+  faultyFiles: 0,
 };
 
 /** Starts a node named n1, and returns its URL. The other member, n2, has no HTTP address. */
