@@ -43,8 +43,7 @@ export function foldJournal<State>(
   return (entries) => {
     const [first] = entries;
     if (first === undefined) return create();
-    const fold = folds.get(first) ?? { applied: [], state: create() };
-    folds.set(first, fold);
+    const fold = folds.getOrInsertComputed(first, () => ({ applied: [], state: create() }));
     const { applied, state } = fold;
     if (latest?.deref() === entries && applied.length === entries.length) return state;
     if (countCommonEntries(applied, entries) < applied.length) return replay(entries);

@@ -357,7 +357,7 @@ function buildNestedSql(test: ValueTest | StringTest, rawColumn: 'Exact' | 'Reso
   return `CASE WHEN e.value[1] IN ('[', '{') THEN ${sqlOr(checks ?? ['true'])} ELSE false END`;
 }
 
-const formatHex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex').toUpperCase();
+const formatHex = (bytes: Uint8Array): string => bytes.toHex().toUpperCase();
 
 /** Returns byte sequences of which every matching protobuf value contains one, or null if none are known. */
 function listEncodings(test: ValueTest | StringTest): readonly Uint8Array[] | null {

@@ -119,8 +119,7 @@ export async function searchBackup(
     let bytesRead = 0;
     const collect = (span: StoredSpan): void => {
       const [key, { scope, bytes, fields }] = [formatTraceKey(span), span];
-      const slices = traces.get(key) ?? [];
-      traces.set(key, slices);
+      const slices = traces.getOrInsert(key, []);
       slices.push(copySpan(copyScope(scope), bytes, fields));
       bytesRead += fields.end - fields.start + scope.resourceBytes.length;
       if (bytesRead > candidateBytesMax)
@@ -167,12 +166,10 @@ const scopeCopies = new WeakMap<BlockScope, BlockScope>();
 
 /** A scope is a view of its whole frame. */
 function copyScope(scope: BlockScope): BlockScope {
-  const copy = scopeCopies.get(scope) ?? {
+  return scopeCopies.getOrInsertComputed(scope, () => ({
     resourceBytes: new Uint8Array(scope.resourceBytes),
     scopeBytes: new Uint8Array(scope.scopeBytes),
-  };
-  scopeCopies.set(scope, copy);
-  return copy;
+  }));
 }
 
 /** The header of the newest file has the cluster's redaction rules, but not its key. */

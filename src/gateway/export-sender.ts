@@ -58,8 +58,9 @@ export class ExportSender {
     );
     if (acknowledgement !== null) return acknowledgement;
     const { cell, isFailover } = router.placeExport(request);
-    const destination = this.#hedgedDestinations.get(cell) ?? { request: (batch) => cells.request(batch, cell) };
-    this.#hedgedDestinations.set(cell, destination);
+    const destination = this.#hedgedDestinations.getOrInsertComputed(cell, () => ({
+      request: (batch) => cells.request(batch, cell),
+    }));
     return this.#getBatcher(destination, client, isFailover).write(request);
   }
 

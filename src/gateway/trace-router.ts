@@ -265,9 +265,7 @@ function* assignRows(
   const rowsByCell = new Map<RoutedCell, number[]>();
   for (const [i, row] of rows.entries()) {
     const cell = selectCell(computeFingerprintAt(view, walkedExport.spans.traceIdOffset[row] as number));
-    const group = rowsByCell.get(cell);
-    if (group === undefined) rowsByCell.set(cell, [row]);
-    else group.push(row);
+    rowsByCell.getOrInsert(cell, []).push(row);
     if ((i + 1) % spansPerYield === 0) yield;
   }
   return rowsByCell;

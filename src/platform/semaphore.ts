@@ -128,8 +128,7 @@ export class Semaphore {
   /** Returns a function that removes the waiter, which must still be queued. */
   #enqueue(tenants: ReadonlySet<string>, grant: (holder: ReadonlySet<string>) => void): () => void {
     const key = formatTenantHeader(tenants);
-    const queue = this.#queues.get(key) ?? { tenants, waiters: new Set() };
-    this.#queues.set(key, queue);
+    const queue = this.#queues.getOrInsertComputed(key, () => ({ tenants, waiters: new Set() }));
     queue.waiters.add(grant);
     return () => {
       queue.waiters.delete(grant);

@@ -126,8 +126,10 @@ export class TaskRunner {
   }
 
   #enqueue(task: RunningTask): void {
-    const account = this.#accounts.get(task.account) ?? { virtualTimeMs: this.#virtualTimeMs, readyTasks: [] };
-    this.#accounts.set(task.account, account);
+    const account = this.#accounts.getOrInsertComputed(task.account, () => ({
+      virtualTimeMs: this.#virtualTimeMs,
+      readyTasks: [],
+    }));
     account.readyTasks.push(task);
     if (!this.#isRunning) void this.#runAll();
   }

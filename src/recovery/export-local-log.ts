@@ -80,9 +80,7 @@ function splitBlock(block: BlockReader): LocalExport[] {
   for (const { raw, start, end } of block.slices()) {
     for (const cursor = new SpanCursor(raw, start, end); cursor.next();) {
       const span = raw.subarray(cursor.start, cursor.end);
-      const scopeSpans = spansByScope.get(cursor.scope);
-      if (scopeSpans === undefined) spansByScope.set(cursor.scope, [span]);
-      else scopeSpans.push(span);
+      spansByScope.getOrInsert(cursor.scope, []).push(span);
     }
   }
   const groups = Array.from(spansByScope, ([id, spans]): ScopedSpans => ({ scope: getScope(block.scopes, id), spans }));

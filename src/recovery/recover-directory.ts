@@ -74,7 +74,7 @@ export async function recoverDirectory(
     });
     if (source.end.hash !== expectedSource.end.hash || source.clusterId !== expectedSource.clusterId)
       throw new Error(`${expectedSource.directory} changed during the recovery: run \`quorate recover\` again`);
-    const generateRandomHex = (): string => Buffer.from(random.bytes(16)).toString('hex');
+    const generateRandomHex = (): string => random.bytes(16).toHex();
     const oldBase = requireBase(log);
     const requiredLevels = log.recoveryResult.formatLevelEntries.map(getRequiredFormatLevel);
     const formatLevel = Math.max(oldBase.formatLevel, hardStateFile.state?.formatLevel ?? 1, ...requiredLevels);

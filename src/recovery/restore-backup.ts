@@ -97,7 +97,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
     throw new Error(
       `${heldLosses[0]}: change that flag, or restore with --accept-loss, which lists all affected holds`,
     );
-  const incarnation = Buffer.from(platform.random.bytes(16)).toString('hex');
+  const incarnation = platform.random.bytes(16).toHex();
   const hardStateFile = await HardStateFile.open(await platform.disk.openSlotFile('hard-state', hardStateSlots));
   await hardStateFile.write({
     clusterId: base.clusterId,

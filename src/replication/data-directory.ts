@@ -72,7 +72,7 @@ export async function openDataDirectory(options: DataDirectoryOptions): Promise<
     // On disk, `promised` is the durable tail, and `own` is the end of the local log.
     await hardState.write({
       clusterId: null,
-      incarnation: Buffer.from(random.bytes(16)).toString('hex'),
+      incarnation: random.bytes(16).toHex(),
       term: emptyLog.term,
       vote: null,
       promised: emptyLog,

@@ -119,7 +119,7 @@ export class RaftNode {
     log.onWriteFailure(fatal);
     const link = new PeerLink(transport);
     const addresses = new AddressBook({ ...options, log, hardState });
-    const bootId = asBootId(Buffer.from(random.bytes(16)).toString('hex'));
+    const bootId = asBootId(random.bytes(16).toHex());
     const effectiveLimits = { ...limits, ...options.limits, ...options.tuning };
     const maxClockDelayMs = effectiveLimits.clockToleranceMs;
     const peers = new PeerRegistry({ node, boot: bootId, clock, logger, addresses, maxClockDelayMs });

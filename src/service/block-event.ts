@@ -82,11 +82,10 @@ export function* readTraceCounts(
       traces.set(traceId, traceCounts);
       lastTraceId = { bytes, offset };
     }
-    let source = sourcesByScope.get(scope);
-    if (source === undefined) {
-      source = { tenant: readTenant(scope), service: Buffer.from(readServiceName(scope.resourceBytes)).toString() };
-      sourcesByScope.set(scope, source);
-    }
+    const source = sourcesByScope.getOrInsertComputed(scope, () => ({
+      tenant: readTenant(scope),
+      service: Buffer.from(readServiceName(scope.resourceBytes)).toString(),
+    }));
     const { tenant, service } = source;
     let serviceCounts: ServiceSpanCounts | undefined;
     for (const candidate of traceCounts)
@@ -146,8 +145,7 @@ function computeTotals({ traces }: BlockTraceCounts, { visibility, onlyErrors }:
     for (const serviceCounts of traceServices) {
       const { tenant, service, errors } = serviceCounts;
       if ((onlyErrors && errors === 0) || !visibility.allowsService(service, tenant)) continue;
-      let tenantTotal = byTenant.get(tenant);
-      if (tenantTotal === undefined) byTenant.set(tenant, (tenantTotal = new TotalsAccumulator()));
+      const tenantTotal = byTenant.getOrInsertComputed(tenant, () => new TotalsAccumulator());
       total.add(traceId, serviceCounts, onlyErrors);
       tenantTotal.add(traceId, serviceCounts, onlyErrors);
     }

@@ -36,8 +36,11 @@ export class ExportQueue<Export extends QueuedExport> {
   }
 
   push(item: Export): void {
-    const queue = this.#queues.get(item.tenant) ?? { exports: [], bytes: 0, creditBytes: quantumBytes };
-    this.#queues.set(item.tenant, queue);
+    const queue = this.#queues.getOrInsertComputed(item.tenant, () => ({
+      exports: [],
+      bytes: 0,
+      creditBytes: quantumBytes,
+    }));
     queue.exports.push(item);
     queue.bytes += item.request.length;
     this.#bytes += item.request.length;

@@ -304,7 +304,7 @@ export class SearchService {
     const read = async (traceId: Uint8Array): Promise<readonly Uint8Array[]> => {
       const { slices, isArchived, gaps } = await readCombinedTrace(traceId, options);
       const skippedFiles = listFaults(gaps);
-      if (isArchived) archivedIds.add(Buffer.from(traceId).toString('hex'));
+      if (isArchived) archivedIds.add(traceId.toHex());
       for (const fault of skippedFiles) skipped.set(fault.name, fault);
       return skippedFiles.length === 0 || canMatchPartialTrace(query.traces, slices, skippedFiles) ? slices : [];
     };

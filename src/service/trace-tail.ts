@@ -114,8 +114,9 @@ export class TraceTail {
     const visibility = recordMatcher === null ? this.#views.visibility : this.#views.visibility.select('both');
     return visitBlockSpans(block, visibility, ({ bytes, fields, scope }) => {
       const isRecord = recordMatcher !== null && isRecordScope(scope);
-      const matcher = matchers.get(scope) ?? (isRecord ? recordMatcher : this.#spanMatcher).forScope(scope);
-      matchers.set(scope, matcher);
+      const matcher = matchers.getOrInsertComputed(scope, () =>
+        (isRecord ? recordMatcher : this.#spanMatcher).forScope(scope),
+      );
       const isMatch = matcher.matches(bytes, fields);
       if (!isMatch && (isRecord || tracesWithRecords.size === 0)) return;
       const { traceIdOffset: offset } = fields;

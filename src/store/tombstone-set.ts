@@ -137,8 +137,7 @@ export class MutableTombstoneSet extends TombstoneSet {
   }
 
   #getTables(tenant: string): readonly TombstoneTable[] {
-    const table = this.#tables.get(tenant) ?? new TombstoneTable();
-    this.#tables.set(tenant, table);
+    const table = this.#tables.getOrInsertComputed(tenant, () => new TombstoneTable());
     return tenant === defaultTenant ? [table] : [table, this.#nonDefaultTable];
   }
 }

@@ -95,8 +95,10 @@ function matchesRevocation(user: User, { names, groups, claims }: UserRule): boo
 const normalizedListCache = new WeakMap<ReadonlySet<string>, ReadonlySet<string>>();
 
 function hasNormalizedMatch(listedValues: ReadonlySet<string>, actualValues: readonly string[] | null): boolean {
-  const normalized = normalizedListCache.get(listedValues) ?? new Set([...listedValues].map(normalizeIdentifier));
-  normalizedListCache.set(listedValues, normalized);
+  const normalized = normalizedListCache.getOrInsertComputed(
+    listedValues,
+    () => new Set([...listedValues].map(normalizeIdentifier)),
+  );
   return actualValues?.some((value) => normalized.has(normalizeIdentifier(value))) === true;
 }
 

@@ -37,12 +37,11 @@ export class ConnectionTracker {
     if (socket.destroyed) return false;
     const { clock, getMaxConnectionAgeMs, metrics } = this.#options;
     const nowMs = clock.monotonicMs();
-    const state = this.#states.get(socket) ?? {
+    const state = this.#states.getOrInsertComputed(socket, () => ({
       expiresAtMs: nowMs + getMaxConnectionAgeMs(),
       pipelinedRequestCount: 0,
       isExporter: false,
-    };
-    this.#states.set(socket, state);
+    }));
     state.isExporter = method === 'POST' && exportPathPattern.test(url);
     if (nowMs > state.expiresAtMs) response.shouldKeepAlive = false;
     // Node.js assigns the socket to a response only after the previous response has been sent.

@@ -38,9 +38,7 @@ export class RequestBufferPool {
     if (!this.#buffersInUse.delete(buffer) || !(buffer instanceof ArrayBuffer)) return;
     const { byteLength } = buffer;
     if (this.#freeBytes + byteLength > limits.spareBufferBytesMax) return;
-    const freeList = this.#freeLists.get(byteLength);
-    if (freeList === undefined) this.#freeLists.set(byteLength, [buffer]);
-    else freeList.push(buffer);
+    this.#freeLists.getOrInsert(byteLength, []).push(buffer);
     this.#freeBytes += byteLength;
   }
 }

@@ -59,8 +59,7 @@ export function* translateZipkinSpans(
     const problem = validateSpan(span);
     if (problem !== null) return reject(problem[0], () => problem[1]);
     const service = getStringField(getObjectField(span as JsonObject, 'localEndpoint'), 'serviceName');
-    const serviceSpans = spansByService.get(service) ?? [];
-    spansByService.set(service, serviceSpans);
+    const serviceSpans = spansByService.getOrInsert(service, []);
     // The copy releases the writer's much larger buffer.
     serviceSpans.push(new Uint8Array(writeObject(spanSchema, toOtlpSpan(span as JsonObject, nowMs))));
   };

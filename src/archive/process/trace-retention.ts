@@ -110,12 +110,11 @@ export class TraceRetention {
   /** Returns the traces of the scope's tenant, and the period of the rule that applies to the scope. */
   #resolveScope(scope: BlockScope): ResolvedScope {
     const tenant = readTenant(scope);
-    const tenantTraces = this.#tracesByTenant.get(tenant) ?? {
+    const tenantTraces = this.#tracesByTenant.getOrInsertComputed(tenant, () => ({
       traces: new FingerprintTable(),
       daysByTrace: [],
       matchesByRule: this.#queryRules.map(() => new Set<number>()),
-    };
-    this.#tracesByTenant.set(tenant, tenantTraces);
+    }));
     const service = Buffer.from(readServiceName(scope.resourceBytes)).toString();
     const tests = this.#queryRules.flatMap((rule, position) => {
       const [matcher, matches] = [rule.forScope(scope, tenant), tenantTraces.matchesByRule[position]];

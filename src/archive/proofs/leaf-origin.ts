@@ -37,5 +37,5 @@ export function readLeafOrigin(leaves: Buffer): LeafInclusion | null {
   const leafIndex = header.readUInt32BE(indexOffset);
   const path = Array.from({ length: leaves.length / merkleHashSizeBytes - 2 }, (_, index) => getLeaf(index + 2));
   const root = computeRootFromPath(getLeaf(0), { leafIndex, count: header.readUInt32BE(countOffset), path });
-  return root && { root: Buffer.from(root).toString('hex'), leaf: leafIndex, path };
+  return root && { root: root.toHex(), leaf: leafIndex, path };
 }

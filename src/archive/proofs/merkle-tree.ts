@@ -22,7 +22,7 @@ function computeRoot(leaves: Uint8Array): Uint8Array {
 }
 
 export const buildMerkleTree = (leaves: Uint8Array): MerkleTreeHead => ({
-  root: Buffer.from(computeRoot(leaves)).toString('hex'),
+  root: computeRoot(leaves).toHex(),
   leaves: leaves.length / merkleHashSizeBytes,
 });
 

@@ -130,7 +130,7 @@ export function verifyProof(
     const spanHashes = scopes.flatMap(hashScopeSpans);
     const leaf = computeTraceLeaf(traceId, spanHashes);
     const root = provenFile && computeRootFromPath(leaf, { leafIndex, count: provenFile.leaves, path });
-    if (!provenFile || !root || Buffer.from(root).toString('hex') !== provenFile.root)
+    if (!provenFile || !root || root.toHex() !== provenFile.root)
       throw new Error('the trace does not match the archived trace');
     // A leaf covers only distinct spans, so a duplicated span or part would otherwise verify as an additional one.
     if (

@@ -67,8 +67,11 @@ export function convertJaegerTrace({ spans, processes }: JaegerTrace): JsonObjec
     const tags = new TagList(listTags(span));
     const scope = { name: tags.extractString(scopeTags.name), version: tags.extractString(scopeTags.version) };
     const key = JSON.stringify([span.processID ?? process, scope]);
-    const group = groups.get(key) ?? { resource: convertProcess(process), scope, spans: new Array<JsonValue>() };
-    groups.set(key, group);
+    const group = groups.getOrInsertComputed(key, () => ({
+      resource: convertProcess(process),
+      scope,
+      spans: new Array<JsonValue>(),
+    }));
     group.spans.push(convertSpan(span, tags));
   }
   return [...groups.values()].map(({ resource, scope, spans: groupSpans }) => ({

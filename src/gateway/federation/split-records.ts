@@ -83,6 +83,6 @@ function* tallyTrace(
     tallies.add(0, scope, bytes, fields);
     if (index % spansPerYield === 0) yield;
   }
-  if (!tallies.isMatch(0)) yield* visitMismatch?.(Buffer.from(traceId).toString('hex'), spans) ?? [];
+  if (!tallies.isMatch(0)) yield* visitMismatch?.(traceId.toHex(), spans) ?? [];
   return { isMatch: tallies.isMatch(0), spans: tallies.countSpans(0), matching: tallies.countMatchingSpans(0) };
 }

@@ -50,7 +50,7 @@ export async function readTracePage(
       ...(requiresAllFiles && { [requireAllFilesHeader]: '1' }),
     },
   };
-  const path = `/api/v1/traces/${Buffer.from(traceId).toString('hex')}`;
+  const path = `/api/v1/traces/${traceId.toHex()}`;
   const faults: FileFault[] = [];
   const fetchPage = async (cell: string): Promise<CellResponse | null> => {
     const parameters = { after: cursors?.get(cell) ?? null, asOf: snapshotIndexes?.get(cell) ?? null };

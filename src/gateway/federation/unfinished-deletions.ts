@@ -48,9 +48,7 @@ export function* findUnfinishedDeletions(
         if (listedTraceIds.has(traceId)) continue;
         listedTraceIds.add(traceId);
         for (const { cell } of laggingCells) {
-          const cellTraceIds = missingByCell.get(cell) ?? [];
-          cellTraceIds.push(traceId);
-          missingByCell.set(cell, cellTraceIds);
+          missingByCell.getOrInsert(cell, []).push(traceId);
         }
       }
       yield;

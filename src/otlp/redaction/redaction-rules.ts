@@ -33,7 +33,7 @@ export const hashDigits = 16;
 
 /** Returns the hex digits that `--redact-hash` stores in place of a value. */
 export const computeRedactionHash = (hashKey: Uint8Array, text: Uint8Array): string =>
-  Buffer.from(hmacSha256(hashKey, text)).toString('hex').slice(0, hashDigits);
+  hmacSha256(hashKey, text).toHex().slice(0, hashDigits);
 
 /**
  * Whether the attribute may have been removed from a span. Hashing and card masking do not count as removal.

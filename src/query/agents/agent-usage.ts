@@ -217,7 +217,7 @@ async function countToolCalls(request: UsageRequest, options: SearchOptions): Pr
     const span = toCallSpan(decodeShortFields({ scope, bytes, start: fields.start, end: fields.end }), null);
     if (span.metadata?.kind !== 'tool') return;
     const { traceIdOffset: offset } = fields;
-    if (sources?.addTrace(Buffer.from(bytes.subarray(offset, offset + traceIdBytes)).toString('hex')) === false) return;
+    if (sources?.addTrace(bytes.subarray(offset, offset + traceIdBytes).toHex()) === false) return;
     const usage = toUsage({ ...span.metadata, isTotal: false, spans: [span] }, span.metadata.toolName, estimateCost);
     accumulator.addCall(usage, findStepIndex(steps, Number(span.startNs / nsPerMs)));
   };

@@ -76,8 +76,7 @@ export class SpanRates {
         operationsBySide.inside.has(operation) && operationsBySide.outside.has(operation)
           ? `o${operation}`
           : `f${family}`;
-      const stratum = strataByKey.get(key) ?? createStratum();
-      strataByKey.set(key, stratum);
+      const stratum = strataByKey.getOrInsertComputed(key, createStratum);
       rates.#strata.set(spans, stratum);
       const trace = stratum.traces.get(traceNumber) ?? { side, spanCount: 0 };
       if (trace.spanCount === 0) stratum.traceCounts[side] += 1;
@@ -106,8 +105,7 @@ export class SpanRates {
     for (const [spans, count] of featureHits) {
       const stratum = this.#strata.get(spans);
       if (stratum === undefined) continue;
-      const hitsByTrace = hits.get(stratum) ?? new Map<number, number>();
-      hits.set(stratum, hitsByTrace);
+      const hitsByTrace = hits.getOrInsertComputed(stratum, () => new Map<number, number>());
       addToCount(hitsByTrace, spans.traceNumber, count);
     }
     return hits;

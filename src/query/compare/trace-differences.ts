@@ -160,14 +160,13 @@ export class DifferenceAnalyzer {
           : `${service}\0${address.length > maxListedValueBytes ? '' : getDistinguishingAddress(name, address)}\0${name}`;
       const operationKey =
         spansByOperation.has(operation) || spansByOperation.size < maxOperationsPerTrace ? operation : family;
-      const operationSpans = spansByOperation.get(operationKey) ?? {
+      const operationSpans = spansByOperation.getOrInsertComputed(operationKey, () => ({
         side,
         traceNumber,
         operation: operationKey,
         family,
         count: 0,
-      };
-      spansByOperation.set(operationKey, operationSpans);
+      }));
       operationSpans.count += 1;
       for (const key of keys) recordFeature(key, operationSpans);
       // A span can repeat an attribute, for example in several events.

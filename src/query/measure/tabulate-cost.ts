@@ -58,7 +58,7 @@ export function tabulateCost(
     *visitTrace(spans, traceId) {
       reportOmittedRecords(spans, view.onOmittedRecords);
       if (roots !== undefined) yield* roots.useTrace(spans);
-      yield* counter.add(Buffer.from(traceId).toString('hex'), spans);
+      yield* counter.add(traceId.toHex(), spans);
     },
     visitRows: (_, rows) => Promise.resolve(rows),
   });

@@ -98,8 +98,10 @@ export async function loadRecordOverlay(
   selection: RecordSelection,
 ): Promise<RecordOverlay | null> {
   const query = view.progress ?? view.memory;
-  const cache = recordsByQuery.get(query) ?? new BoundedCache<string, ScannedRecords>(limits.joinedRecordBytesMax);
-  recordsByQuery.set(query, cache);
+  const cache = recordsByQuery.getOrInsertComputed(
+    query,
+    () => new BoundedCache<string, ScannedRecords>(limits.joinedRecordBytesMax),
+  );
   const { condition, spanTime } = selection;
   const key = toCacheKey([view.visibility.cacheKey, condition === everyRecord ? null : condition, spanTime]);
   const records = (key === null ? null : cache.get(key)) ?? (await scanRecordTraces(view, scan, selection));
@@ -136,7 +138,7 @@ const tolerateOmissions = (joiner: RecordJoiner, onOmitted: OmittedRecordsHandle
   join(scope, span, traceId, spanId) {
     const joined = joiner.join(scope, span, traceId, spanId);
     if (joined === null || joined.records.length > 0) return joined;
-    onOmitted(Buffer.from(traceId).toString('hex'));
+    onOmitted(traceId.toHex());
     return null;
   },
 });

@@ -139,7 +139,7 @@ export class TraceSetSearch {
       const row = this.#nextResultRow;
       if (row % rowsPerYield === 0) yield;
       if (!tallies.isMatch(row)) continue;
-      const traceId = Buffer.from(table.getId(row)).toString('hex');
+      const traceId = table.getId(row).toHex();
       if (isDeleted(traceId)) continue;
       traceIds.push(traceId);
       spans += tallies.countSpans(row);

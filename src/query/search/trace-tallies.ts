@@ -45,8 +45,7 @@ class CachedMatcher {
   }
 
   matches(scope: BlockScope, bytes: Uint8Array, fields: SpanFields): boolean {
-    let matcher = this.#scopeMatchers.get(scope);
-    if (matcher === undefined) this.#scopeMatchers.set(scope, (matcher = this.#matcher.forScope(scope)));
+    const matcher = this.#scopeMatchers.getOrInsertComputed(scope, () => this.#matcher.forScope(scope));
     return matcher.matches(bytes, fields);
   }
 }

@@ -57,8 +57,7 @@ class CallTable<Key extends object> {
 
   add(key: Key, { longestNs, buckets, counts }: DurationHistogram, weight: number, isError: boolean): void {
     const id = JSON.stringify(key);
-    const row = this.#rows.get(id) ?? { key, durations: new HistogramAccumulator(), errors: 0 };
-    this.#rows.set(id, row);
+    const row = this.#rows.getOrInsertComputed(id, () => ({ key, durations: new HistogramAccumulator(), errors: 0 }));
     row.durations.add({ longestNs, buckets, counts: Array.from(counts, (count) => weight * count) });
     if (isError) row.errors += weight * sumCounts(counts);
   }

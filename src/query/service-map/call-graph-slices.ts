@@ -91,8 +91,7 @@ class StratumCounter implements Aggregator<StratumCounts, StratumGroup> {
 
   add(group: StratumGroup, step: number, { count }: SpanSummary): void {
     const key = this.#strata.size < maxStrata || this.#strata.has(group.key) ? group.key : group.keyWithoutAddress;
-    const counts = this.#strata.get(key) ?? new Float64Array(this.#grid.count);
-    this.#strata.set(key, counts);
+    const counts = this.#strata.getOrInsertComputed(key, () => new Float64Array(this.#grid.count));
     counts[step] = (counts[step] as number) + count;
     this.#totals[step] = (this.#totals[step] as number) + count;
     this.spanCount += count;

@@ -90,8 +90,7 @@ export function buildServiceMap(
     if (!nodes.has(node.name)) nodes.set(node.name, node);
     const [from, to] = kind === 'consumer' ? [node.name, service] : [service, node.name];
     const key = JSON.stringify([from, to]);
-    const edge = pendingEdges.get(key) ?? { from, to, dependencies: [] };
-    pendingEdges.set(key, edge);
+    const edge = pendingEdges.getOrInsertComputed(key, () => ({ from, to, dependencies: [] }));
     edge.dependencies.push(dependency);
     for (const [name, fraction] of backends) {
       if (!nodes.has(name)) nodes.set(name, { name, kind: 'service' });

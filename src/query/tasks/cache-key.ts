@@ -9,7 +9,7 @@ export function toCacheKey(root: unknown): string | null {
     if (typeof value === 'string') return `s${value}`;
     if (typeof value === 'number') return Object.is(value, -0) ? 'n-0' : `n${value}`;
     if (typeof value === 'bigint') return `i${value}`;
-    if (value instanceof Uint8Array) return `b${Buffer.from(value).toString('hex')}`;
+    if (value instanceof Uint8Array) return `b${value.toHex()}`;
     if (value instanceof Set) return { '': [...(value as Set<unknown>)] };
     if (value === undefined) return 'u';
     if (value !== null && typeof value !== 'boolean' && !Array.isArray(value))

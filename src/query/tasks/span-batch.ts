@@ -33,8 +33,7 @@ export class SpanBatchWriter {
 
   #addScope(scope: BlockScope): number {
     const { resourceBytes, scopeBytes } = scope;
-    const start = this.#resourceStarts.get(resourceBytes) ?? this.#append(resourceBytes);
-    this.#resourceStarts.set(resourceBytes, start);
+    const start = this.#resourceStarts.getOrInsertComputed(resourceBytes, () => this.#append(resourceBytes));
     this.#scopes.push(start, start + resourceBytes.length, this.#append(scopeBytes), this.#buffer.length);
     return this.#scopeNumbers.set(scope, this.#scopeNumbers.size).size - 1;
   }
@@ -98,8 +97,7 @@ export function* visitSpanBatch(
   const readScope = (scopeNumber: number): BlockScope => {
     const [start, end, scopeStart, scopeEnd] = batch.scopes.subarray(4 * scopeNumber, 4 * scopeNumber + 4);
     const key = `${start} ${end}`;
-    const resourceBytes = resources.get(key) ?? Buffer.from(bytes.subarray(start, end));
-    resources.set(key, resourceBytes);
+    const resourceBytes = resources.getOrInsertComputed(key, () => Buffer.from(bytes.subarray(start, end)));
     return { resourceBytes, scopeBytes: Buffer.from(bytes.subarray(scopeStart, scopeEnd)) };
   };
   for (let span = 0; 3 * span < batch.spans.length; span += 1) {

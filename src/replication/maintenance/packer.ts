@@ -271,8 +271,7 @@ export class Packer {
     for (const index of startsMs.keys()) if (!isUnpurged(index)) startsMs.delete(index);
     if (!isUnpurged(block)) return false;
     const nowMs = platform.clock.monotonicMs();
-    const startMs = startsMs.get(block) ?? nowMs;
-    startsMs.set(block, startMs);
+    const startMs = startsMs.getOrInsertComputed(block, () => nowMs);
     return nowMs - startMs < maxPurgeWaitMs;
   }
 

@@ -132,7 +132,7 @@ export class Bootstrapper {
     if (members.toSorted()[0] !== node) return;
     this.#isJoining = true;
     const record: BootstrapRecord = {
-      clusterId: Buffer.from(random.bytes(16)).toString('hex'),
+      clusterId: random.bytes(16).toHex(),
       voters: [self, ...peers.map(({ replica }) => replica)].toSorted(),
       formatLevel,
       modeEpoch: mode === 'ap' ? 1 : 0,

@@ -66,7 +66,7 @@ export class LeaderRequestRouter {
     const { clock, random, replica, self } = this.#options;
     const { leader } = replica.status;
     if (leader === self) return executeLocally();
-    const requestId = id ?? Buffer.from(random.bytes(8)).toString('hex');
+    const requestId = id ?? random.bytes(8).toHex();
     if (leader === null || !this.#forward(toNodeId(leader), createMessage(requestId), channel)) return noLeaderResult;
     return new Promise((resolve) => {
       const cancel = clock.after(limits.writeDeadlineMs, () => this.#pending.get(requestId)?.());

@@ -34,8 +34,11 @@ export class AppendWatcher {
   onSent(to: ReplicaId, last: LogIndex, delivery: Delivery): void {
     if (this.#term !== this.#core.term) this.#followers.clear();
     this.#term = this.#core.term;
-    const follower = this.#followers.get(to) ?? { appends: [], match: null, lowestUnconfirmedBytes: Infinity };
-    this.#followers.set(to, follower);
+    const follower = this.#followers.getOrInsertComputed(to, () => ({
+      appends: [],
+      match: null,
+      lowestUnconfirmedBytes: Infinity,
+    }));
     while ((follower.appends.at(-1)?.last ?? -Infinity) >= last) follower.appends.pop();
     follower.appends.push({ last, delivery });
   }

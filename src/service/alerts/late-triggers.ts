@@ -153,7 +153,7 @@ async function findMatches(
   gaps: Gap[],
 ): Promise<Set<string>> {
   const traceIds = new Set<string>();
-  const add = (traceId: Uint8Array): void => void traceIds.add(Buffer.from(traceId).toString('hex'));
+  const add = (traceId: Uint8Array): void => void traceIds.add(traceId.toHex());
   const end = await joinTraces({ traces, time }, view, {
     visitTrace: (_, traceId) => {
       add(traceId);

@@ -35,7 +35,7 @@ export const formatLateCount = (count: number): string =>
   `${count >= maxCountedLateSpans ? 'at least ' : ''}${formatCount(count)}`;
 
 export const toSpanKey = (bytes: Uint8Array, { startNs, spanIdOffset }: SpanFields): string =>
-  `${startNs} ${Buffer.from(bytes.subarray(spanIdOffset, spanIdOffset + spanIdBytes)).toString('hex')}`;
+  `${startNs} ${bytes.subarray(spanIdOffset, spanIdOffset + spanIdBytes).toHex()}`;
 
 export const isLongerThan = (durationMs: number): SpanCondition => ({
   kind: 'duration',

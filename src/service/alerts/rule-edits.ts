@@ -39,9 +39,7 @@ const hashKeys = (keys: unknown): string => sha256Hex(Buffer.from(JSON.stringify
 
 function getFingerprint(rule: AlertRule): string {
   const keys = rule.kind === 'trace' ? [rule.afterMs] : [rule.condition, rule.windowMs, rule.minCount, rule.by];
-  const fingerprint = fingerprints.get(rule) ?? hashKeys([rule.query, keys]);
-  fingerprints.set(rule, fingerprint);
-  return fingerprint;
+  return fingerprints.getOrInsertComputed(rule, () => hashKeys([rule.query, keys]));
 }
 
 export function applyRuleEdits({ rules: states }: AlertState, rules: readonly AlertRule[], context: EditContext): void {

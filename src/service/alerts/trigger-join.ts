@@ -163,7 +163,7 @@ export class TriggerJoin {
     const remaining = await executor.run(table.selectRows((row) => isRefuted[row] === 0));
     const rows = (await executor.run(table.sortNewestFirst(remaining))).toReversed();
     const { ids } = table;
-    return rows.values().map((row) => Buffer.from(ids.getId(row)).toString('hex'));
+    return rows.values().map((row) => ids.getId(row).toHex());
   }
 
   /** Resolves with false after a timeout. */

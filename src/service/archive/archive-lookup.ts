@@ -386,7 +386,7 @@ function selectFilesWithPossibleSpans<File extends Pick<ArchivedFile, 'name' | '
     ({ parentSpanId }) => parentSpanId === '',
   );
   const traceStartMs = roots.length === 1 ? Number((roots[0]?.startTimeUnixNano ?? 0n) / 1_000_000n) : 0;
-  const hexId = Buffer.from(traceId).toString('hex');
+  const hexId = traceId.toHex();
   const isRequired = (name: string): boolean => requiresAllFiles && (parseHeldTraceId(name) ?? hexId) === hexId;
   return uncheckedFiles.filter(({ name, lastMs }) => isRequired(name) || lastMs >= traceStartMs - maxClockSkewMs);
 }

@@ -129,8 +129,7 @@ export class WatchState {
       this.isInBackfill = block.lastSpanMs < timeMs - lateAfterMs;
       const { samplingFraction, frames } = this.#sampler.sample(entry, block);
       const minute = Math.floor(timeMs / minuteMs);
-      const totals = this.#totalsByMinute.get(minute) ?? { samplingFraction, spanCount: 0 };
-      this.#totalsByMinute.set(minute, totals);
+      const totals = this.#totalsByMinute.getOrInsertComputed(minute, () => ({ samplingFraction, spanCount: 0 }));
       totals.samplingFraction = Math.min(totals.samplingFraction, samplingFraction);
       yield* visitFrameSpans(block.spans, frames, (span) => {
         totals.spanCount += 1;
@@ -152,8 +151,7 @@ export class WatchState {
   *#advanceTo(timeMs: number): Generator<void, void, void> {
     for (const trace of this.#assembler.takeCompleted(timeMs)) {
       const tenant = trace[0]?.resource.tenant ?? defaultTenant;
-      let counter = this.#counters.get(tenant);
-      if (counter === undefined) this.#counters.set(tenant, (counter = new CallCounter(this.table)));
+      const counter = this.#counters.getOrInsertComputed(tenant, () => new CallCounter(this.table));
       counter.add(trace, timeMs);
       yield;
     }

@@ -314,7 +314,7 @@ function findHolds(parts: readonly Uint8Array[], allHolds: readonly Hold[], tena
   for (const traceIds of parts)
     for (let offset = 0; offset < traceIds.length; offset += traceIdBytes)
       if (heldTraces.has(traceIds, offset, tenant))
-        heldIds.add(Buffer.from(traceIds.subarray(offset, offset + traceIdBytes)).toString('hex'));
+        heldIds.add(traceIds.subarray(offset, offset + traceIdBytes).toHex());
   return holds.filter(({ traceId }) => heldIds.has(traceId));
 }
 

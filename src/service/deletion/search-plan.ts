@@ -264,8 +264,10 @@ export class DeletionSearchPlan {
   }
 
   #reportGap(cause: GapCause, name: string, traceId?: string): void {
-    const findings = this.#findingsByCause.get(cause) ?? { names: new Set(), traceIds: new Set() };
-    this.#findingsByCause.set(cause, findings);
+    const findings = this.#findingsByCause.getOrInsertComputed(cause, () => ({
+      names: new Set(),
+      traceIds: new Set(),
+    }));
     findings.names.add(name);
     if (traceId !== undefined && findings.traceIds.size < maxExampleTraces) findings.traceIds.add(traceId);
   }

@@ -74,14 +74,13 @@ export class RuleChecker {
   listWarnings(rule: AlertRule, { canReadTenant = true } = {}): string[] {
     const [config, auth] = [this.#config, this.#deps.getAuthFile()];
     const inputs = getRuleInputs(rule);
-    const fixedWarnings = this.#fixedWarnings.get(rule) ?? [
+    const fixedWarnings = this.#fixedWarnings.getOrInsertComputed(rule, () => [
       ...listLogicWarnings(rule),
       ...listTextWarnings(rule),
       ...listRuleNameWarnings(rule.traces, rule.query),
       ...this.#checkFlags(inputs, 'rule'),
       ...checkPrices(rule, config),
-    ];
-    this.#fixedWarnings.set(rule, fixedWarnings);
+    ]);
     const warnings = new Set([
       ...(canReadTenant || auth === null ? listAccessWarnings({ ...rule, subject: 'rule' }, config, auth) : []),
       ...this.#checkRetention(rule),
@@ -92,8 +91,7 @@ export class RuleChecker {
   }
 
   listArchiveRuleWarnings({ tenant, query }: QueryRule): string[] {
-    const traces = this.#archiveConditions.get(query) ?? parseQuery(query, 'strict').traces;
-    this.#archiveConditions.set(query, traces);
+    const traces = this.#archiveConditions.getOrInsertComputed(query, () => parseQuery(query, 'strict').traces);
     const auth = this.#deps.getAuthFile();
     const isForAll = tenant === anyTenant;
     const rule = { subject: 'rule', tenant: isForAll ? defaultTenant : tenant, traces } as const;

@@ -94,8 +94,7 @@ async function readScopes(source: Blob, isSelected: (scope: BlockScope) => boole
   const scopesByResource = new Map<Uint8Array, Map<Uint8Array, BlockScope | null>>();
   return columns.ResourcePart.map((resourceBytes, row) => {
     const scopeBytes = columns.ScopePart[row] as Uint8Array;
-    let scopes = scopesByResource.get(resourceBytes);
-    if (scopes === undefined) scopesByResource.set(resourceBytes, (scopes = new Map<Uint8Array, BlockScope | null>()));
+    const scopes = scopesByResource.getOrInsertComputed(resourceBytes, () => new Map<Uint8Array, BlockScope | null>());
     let scope = scopes.get(scopeBytes);
     if (scope === undefined) {
       const candidate = { resourceBytes, scopeBytes };

@@ -50,7 +50,7 @@ export async function readTraceFromFile(
   const cachedFile = new PreloadingFileBytes(file);
   await cachedFile.preload(Math.max(0, file.byteLength - tailBytes), file.byteLength);
   const metadata = disableMapDecoding(await parquetMetadataAsync(cachedFile));
-  const hexTraceId = Buffer.from(Buffer.from(traceId).toString('hex'));
+  const hexTraceId = Buffer.from(traceId.toHex());
   const builder = new TracesDataBuilder();
   const rowRanges = listRowRanges(metadata);
   for (const group of rowGroups) {
@@ -144,9 +144,7 @@ class TracesDataBuilder {
   }
 
   #hashPart(part: Bytes): string {
-    let digest = this.#partDigests.get(part);
-    if (digest === undefined) this.#partDigests.set(part, (digest = sha256Hex(part)));
-    return digest;
+    return this.#partDigests.getOrInsertComputed(part, () => sha256Hex(part));
   }
 
   finish(): Uint8Array | null {

@@ -8,7 +8,7 @@ import type { SpanRow } from './row-groups.ts';
 import type { SpanColumns } from './span-columns.ts';
 import { ArrowStringColumn, AttributeColumn } from './string-column.ts';
 
-const missingSpanIdHex = Buffer.from(Buffer.from(missingSpanId).toString('hex'));
+const missingSpanIdHex = Buffer.from(missingSpanId.toHex());
 const [bodyKeyBytes, severityKeyBytes] = [Buffer.from(bodyKey), Buffer.from(severityKey)];
 
 export class RecordColumns {

@@ -184,8 +184,7 @@ export function createSampleShop(random: SeededRandom): SampleShop {
           : [exceptionEvent, messageField(15, [bytesField(2, failure), varintField(3, 2)])]),
       ]);
       const resourceKey = call.version === undefined ? call.service : `${call.service}@${call.version}`;
-      const serviceSpans = spansByService.get(resourceKey) ?? [];
-      spansByService.set(resourceKey, serviceSpans);
+      const serviceSpans = spansByService.getOrInsert(resourceKey, []);
       serviceSpans.push(span);
       return callEndMs;
     };

@@ -93,8 +93,7 @@ export class CopyFilter {
     const isInRange = startNs >= time.fromNs && startNs <= time.toNs;
     const bucket = Number((startNs / nsPerUs - time.fromNs / nsPerUs) / widthUs);
     if (!isInRange || this.#lastGroups[bucket] === 0) return void visit();
-    let versions = this.#versionsByBucket.get(bucket);
-    if (versions === undefined) this.#versionsByBucket.set(bucket, (versions = new Map<number, Version>()));
+    const versions = this.#versionsByBucket.getOrInsertComputed(bucket, () => new Map<number, Version>());
     const key = Math.abs(computeSpanKey(bytes, traceIdOffset, spanIdOffset) - fields.startLow * 8 - kind);
     const [contentKey, origin, next] = [
       computeContentKey(scope, bytes.subarray(fields.start, fields.end)),
@@ -115,9 +114,6 @@ export class CopyFilter {
   }
 
   #getOrigin(scope: BlockScope): string {
-    let origin = this.#originsByScope.get(scope);
-    if (origin === undefined)
-      this.#originsByScope.set(scope, (origin = `${readTenant(scope)} ${decodeServiceName(scope)}`));
-    return origin;
+    return this.#originsByScope.getOrInsertComputed(scope, () => `${readTenant(scope)} ${decodeServiceName(scope)}`);
   }
 }
