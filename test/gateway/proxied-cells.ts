@@ -173,12 +173,6 @@ export class ProxiedCells<Name extends string> {
   }
 }
 
-/** The response of a release that lacks the route. */
-export const unknownRouteResponse: JsonResponse = {
-  status: 404,
-  body: { error: { code: 'no-such-path', message: 'no route' } },
-};
-
 /** Matches an error response that names exactly these cells. */
 export const matchCellFailure = (status: number, cells: readonly string[], details: object = {}): object => ({
   status,

@@ -31,7 +31,6 @@ export async function listHttpContract(
   for (const method of Object.keys(methodRoles)) lines.add(`gRPC ${method}`);
   for (const method of new SignalProxy({ metrics: '', logs: '' }).grpcHandlers.keys())
     lines.add(`gateway gRPC ${method}`);
-  // No response here has this field: a gateway passes it on from older cells (see test/api/query/gaps.test.ts).
   // This cluster writes no archive file (see in-process-cluster.ts).
   const files = archiveFileList.shape.files.parse([
     { key: '', kind: 'spans', rows: 0, bytes: 0, sha256: '', earliestNanos: '0', latestNanos: '0' },

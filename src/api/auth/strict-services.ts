@@ -13,7 +13,7 @@ export const strictServicesHeader = 'quorate-strict-services';
 export const digestServices = (services: ReadonlySet<string>): string =>
   hash('sha256', JSON.stringify([...services].toSorted()));
 
-export const createServicesMismatchError = (): QuorateError =>
+const createServicesMismatchError = (): QuorateError =>
   new QuorateError(
     'forbidden',
     'the gateway restricts this client to specific services, but a node does not apply the same restriction: start the nodes with the same --auth file as the gateway',
