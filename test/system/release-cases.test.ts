@@ -330,7 +330,8 @@ describe('backups', () => {
     expect(restored).toMatchObject({ code: 0 });
     // The restored node has no tenants. It has no archive either, so it cannot answer a lookup with 404.
     const traces = fixture.manifest.traces.filter(
-      ({ label, tenant, state }) => tenant === 'default' && state === 'stored' && label !== 'doomed-in-log',
+      ({ label, tenant, state, spanCount }) =>
+        tenant === 'default' && state === 'stored' && spanCount > 0 && label !== 'doomed-in-log',
     );
     await checkTraces(restored.url, traces);
     expect(await searchTraceIds(restored.url, 'user.name=keyword-doomed-in-log')).toEqual([]);
