@@ -103,14 +103,3 @@ test('five paginating clients see no duplicate or missing traces while the leade
   await Promise.all(scans);
   await killing;
 });
-
-async function searchAllPages(client: QuorateClient, q: string): Promise<SearchPage['traces'][number][]> {
-  const traces: SearchPage['traces'][number][] = [];
-  let after: string | null = null;
-  do {
-    const page: SearchPage = await client.search(q, { after });
-    traces.push(...page.traces);
-    after = page.next;
-  } while (after !== null);
-  return traces;
-}
