@@ -117,7 +117,7 @@ describe('quorate trace search', () => {
     const { url, requests } = await startMockNode([
       respondWithLines(createTrace(1), { ...stopped, next: 'a' }),
       respondWithLines({ ...stopped, next: 'b' }),
-      respondWithLines(createTrace(2), createTrace(3), { ...stopped, next: 'c', truncated: false }),
+      respondWithLines({ ...stopped, traces: [createTrace(2), createTrace(3)], next: 'c', truncated: false }),
     ]);
     const { stdout } = await search(url, '--limit', '3', '--from', '2026-11-25 13:00', 'error');
     const basePath = '/api/v1/traces?q=error&from=2026-11-25T13:00:00.000Z';
@@ -143,8 +143,8 @@ describe('quorate trace search', () => {
 
   it('--json prints only the traces, and --all follows all pages', async () => {
     const pages = [
-      respondWithLines(createTrace(1), { ...finalTrailer, next: 'a' }),
-      respondWithLines(createTrace(2, { root: null }), finalTrailer),
+      respondWithLines({ ...finalTrailer, traces: [createTrace(1)], next: 'a' }),
+      respondWithLines({ ...finalTrailer, traces: [createTrace(2, { root: null })] }),
     ];
     const { url } = await startMockNode(pages);
     expect(await search(url, '--json', '--all', 'error')).toEqual({
@@ -157,7 +157,7 @@ describe('quorate trace search', () => {
   it('--all repeats a page whose connection is lost, and prints each trace once', async () => {
     const { url, requests } = await startMockNode([
       respondWithLines(progressLine, { ...finalTrailer, traces: [createTrace(1)], next: 'a', gaps: ['more-pages'] }),
-      respondWithLines(createTrace(2)),
+      respondWithLines(progressLine),
       respondWithLines(progressLine, { ...finalTrailer, traces: [createTrace(2)] }),
     ]);
     expect(await search(url, '--json', '--all')).toEqual({
@@ -330,7 +330,7 @@ elm         9000   <0.1%  50.0 ms   100 ms   150 ms  ▇█
 
   it('exits successfully when the reader closes the pipe', async () => {
     const many = Array.from({ length: 2_000 }, (_, index) => createTrace(index));
-    const { url } = await startMockNode([respondWithLines(...many, finalTrailer)]);
+    const { url } = await startMockNode([respondWithLines({ ...finalTrailer, traces: many })]);
     const outcome = await new Promise((resolve) => {
       const script = 'set -o pipefail; "$0" trace search --all | head -n 2 | wc -l';
       const env = { ...createCleanEnvironment(), QUORATE_URL: url };
