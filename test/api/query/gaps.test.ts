@@ -3,7 +3,7 @@
  * node's store. The tests in test/service cover the conditions that cause them.
  */
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import { jaegerRequests } from '../../../src/api/jaeger/grpc-messages.ts';
 import { TracePager } from '../../../src/cli/client/trace-pages.ts';
 import { showTrace } from '../../../src/cli/commands/trace/trace-get.ts';
