@@ -126,7 +126,7 @@ test('hatches the uncounted part of the chart, and plots the listed traces as cl
     const emptyBuckets = histogram.counts.map(() => []);
     const counted = { counts: histogram.counts.map(() => 0), durations: emptyBuckets, errorDurations: emptyBuckets };
     const searchedTo = `${Date.now() - 10 * minuteMs}000000`;
-    await route.fulfill({ response, json: { ...histogram, ...counted, searchedTo, sample: {} } });
+    await route.fulfill({ response, json: { ...histogram, ...counted, searchedTo } });
   });
   await page.goto(`${node.url}/ui/?q=service:web`);
   await page.getByTitle('Not fully searched').waitFor();

@@ -17,12 +17,7 @@ const createTraceAt = (ms: number, errors = 0): RankedTrace => ({
 const lastPage = { searchedTo: null, next: null, truncated: false };
 
 /** `spans` is the chart's count, and `search` holds the listed traces. */
-const createInput = (
-  q: string,
-  spans: number,
-  search: HeadlineInput['search'],
-  sample?: { traces?: number },
-): HeadlineInput => ({
+const createInput = (q: string, spans: number, search: HeadlineInput['search']): HeadlineInput => ({
   criteria: { q, from: null, to: null, over: null, upTo: null, order: 'newest', columns: '' },
   histogram: {
     fromMs: hourMs,
@@ -33,7 +28,6 @@ const createInput = (
     errorDurations: [[1]],
     searchedTo: null,
     counted: 'all',
-    ...(sample === undefined ? {} : { sample }),
   },
   search,
 });
@@ -49,7 +43,7 @@ test.each([
   ['the chart counts root spans', createInput('', 2_388, { traces, trailer: partialPage }), '2,388 traces, 1 failed'],
   [
     'the search was truncated',
-    createInput('root a=b', 9, { traces, trailer: { ...lastPage, truncated: true } }, { traces: 2 }),
+    createInput('a=b', 9, { traces, trailer: { ...lastPage, truncated: true } }),
     'At least 2 traces',
   ],
   [
@@ -70,16 +64,6 @@ test.each([
   ['the list has more pages', createInput('service:a', 310, { traces, trailer: partialPage }), 'At least 2 traces'],
   ['the list is complete', createInput('service:a', 310, { traces, trailer: lastPage }), '2 traces, 1 with errors'],
   [
-    'the chart has a small sample',
-    createInput('trace>700ms', 1, { traces, trailer: lastPage }, { traces: 1 }),
-    '2 traces, 1 with errors',
-  ],
-  [
-    'the chart has a large sample',
-    createInput('trace>700ms', 200, { traces, trailer: partialPage }, { traces: 200 }),
-    'At least 200 traces',
-  ],
-  [
     'the search is still running',
     createInput('trace>700ms', 0, { traces: [], trailer: null }),
     'Searching for traces…',
@@ -87,12 +71,10 @@ test.each([
   ['nothing matches', createInput('trace>700ms', 0, { traces: [], trailer: lastPage }), 'No traces'],
   [
     'nothing has matched yet, but more pages follow',
-    createInput(
-      'a=b',
-      0,
-      { traces: [], trailer: { searchedTo: `${2 * hourMs}000000`, next: 'page', truncated: false } },
-      {},
-    ),
+    createInput('a=b', 0, {
+      traces: [],
+      trailer: { searchedTo: `${2 * hourMs}000000`, next: 'page', truncated: false },
+    }),
     'No traces found so far',
   ],
   [
@@ -102,16 +84,6 @@ test.each([
   ],
 ])('counts traces when %s', (_, input, expected) => {
   expect(buildTraceHeadline(input)).toBe(expected);
-});
-
-test.each([
-  [0, 'none failed in the sample'],
-  [4_310, 'about 4,300 failed'],
-  [4_321, 'all failed in the sample'],
-])('does not generalize from a sample in which %i of 4,321 traces failed', (failedCount, expected) => {
-  const input = createInput('', 4_321, { traces, trailer: partialPage }, {});
-  const histogram = input.histogram && { ...input.histogram, errorDurations: [[failedCount]] };
-  expect(buildTraceHeadline({ ...input, histogram })).toBe(`About 4,300 traces, ${expected}`);
 });
 
 test.each([

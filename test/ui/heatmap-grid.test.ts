@@ -68,7 +68,7 @@ describe('heatmap cells', () => {
     expect(getRowStartNs(grid, (top?.row ?? -1) + 1)).toBeGreaterThanOrEqual(2 ** 40);
   });
 
-  test('leave room for listed traces that are missing from the sample', () => {
+  test('leave room for listed traces that are missing from the counts', () => {
     const grid = buildHeatmapGrid(createHistogram([[], []]), [300e6]);
     expect(toRelativeHeight(grid, 300e6)).toBeGreaterThan(0);
     expect(toRelativeHeight(grid, 300e6)).toBeLessThanOrEqual(1);

@@ -97,22 +97,12 @@ test.each([
 );
 
 test.each([
-  ['an exact count', {}, {}, 0, null],
-  ['a count that timed out', { searchedTo: '30000000' }, {}, 0, 30],
-  ['expired time', {}, {}, 20, 20],
-  ['a sample, beyond the list', { sample: { traces: 8 } }, {}, 0, 50],
-  ['a sample with a complete list', { sample: { blocks: 1, of: 9 } }, { next: null }, 0, null],
-  ['a sample with a truncated list', { sample: { blocks: 1, of: 9 } }, { next: null, truncated: true }, 0, 110],
-])('hatches the heatmap as needed for %s', (_, counts, list, expiredToMs, expectedMs) => {
+  ['an exact count', {}, 0, null],
+  ['a count that timed out', { searchedTo: '30000000' }, 0, 30],
+  ['expired time', {}, 20, 20],
+])('hatches the heatmap as needed for %s', (_, counts, expiredToMs, expectedMs) => {
   const steps = { fromMs: 10, stepMs: 100, counts: [0], errors: [0], durations: [], errorDurations: [] };
-  const criteria = { q: '', from: null, to: null, over: null, upTo: null, order: 'newest', columns: '' } as const;
-  const search = { criteria, traces: [], trailer: { searchedTo: '50000000', next: 'more', truncated: false, ...list } };
-  const coverage = getChartCoverage(
-    { ...steps, counted: 'all', searchedTo: null, ...counts },
-    search,
-    expiredToMs,
-    'utc',
-  );
+  const coverage = getChartCoverage({ ...steps, counted: 'all', searchedTo: null, ...counts }, expiredToMs, 'utc');
   expect(coverage.completeFromMs).toBe(expectedMs);
 });
 

@@ -98,10 +98,8 @@ test('exports the selected columns of each span as CSV', () => {
 
 test.each([
   [[40], {}, '40 spans, 1 failed'],
-  [[4_321], { sample: {} }, 'About 4,300 spans, about 1 failed'],
   [[40], { searchedTo: '5' }, 'At least 40 spans, 1 failed'],
-  [[0], { sample: {} }, 'At least 2 spans'],
-  [[40], { sample: { traces: 20 } }, 'At least 40 spans'],
+  [[0], { searchedTo: '5' }, 'At least 2 spans'],
 ])("bases the headline on the chart's counts: %j %j", (counts, overrides, expected) => {
   const failed = counts[0] === 0 ? 0 : 1;
   const histogram: TraceHistogram = {

@@ -6,11 +6,9 @@ import { formatDuration, toMs } from '../format.ts';
 import type { ApiResponse } from '../../src/api/v1/client-types.ts';
 
 /** Response of `GET /api/v1/traces/histogram` (docs/http.md). */
-export interface TraceHistogram extends Omit<ApiResponse<'getSpanHistogram'>, 'sample' | 'expired'> {
+export interface TraceHistogram extends Omit<ApiResponse<'getSpanHistogram'>, 'expired'> {
   /** Set by `getLongJson`. */
   readonly hasExpired?: boolean;
-  /** The fields of either kind of sample. */
-  readonly sample?: { readonly traces?: number; readonly blocks?: number; readonly of?: number };
 }
 
 /**

@@ -29,7 +29,7 @@ export interface HeatmapArea extends DurationRange {
   readonly toMs: number;
 }
 
-/** A trace that is plotted individually, because a sampled histogram may have missed it. */
+/** A trace that is plotted individually, because the histogram may not have counted it. */
 export interface HeatmapDot {
   readonly traceId: string;
   readonly atMs: number;

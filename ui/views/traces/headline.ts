@@ -52,7 +52,7 @@ export function countListedTraces(
 
 /**
  * Builds the headline, which counts traces rather than spans. The histogram counts traces only if the query selects
- * root spans. If the histogram counts other spans or a sample, the headline uses the distinct count or the list.
+ * root spans. If the histogram counts other spans, the headline uses the distinct count or the list.
  */
 export function buildTraceHeadline(input: HeadlineInput): string {
   const { criteria, histogram, search, hasFailed = false } = input;
@@ -60,19 +60,13 @@ export function buildTraceHeadline(input: HeadlineInput): string {
   if (histogram === null || search === null) return pendingMessage;
   const { q } = criteria;
   const [count, failedCount] = sumHistogram(histogram, parseDurationRange(criteria));
-  const { sample } = histogram;
   const listCounts = countListedTraces(search, criteria, histogram.fromMs);
   const countQualifier = getCountQualifier(histogram);
   // Prefer a complete list to an inexact histogram, because the list has no duplicates.
-  const shouldUseHistogram =
-    sample === undefined
-      ? countQualifier !== 'at most ' || !listCounts.isComplete
-      : sample.traces === undefined && !listCounts.isComplete;
+  const shouldUseHistogram = countQualifier !== 'at most ' || !listCounts.isComplete;
   const total = listCounts.isComplete ? null : formatTraceCount(input.traceCount, listCounts.count);
-  if (isRootOnlyQuery(q) && count > 0 && shouldUseHistogram && (sample === undefined || total === null))
-    return sample === undefined
-      ? `${capitalize(countQualifier)}${pluralize(count, 'trace')}${formatFailedClause(histogram, failedCount, count)}`
-      : `About ${pluralize(roundEstimate(count), 'trace')}, ${describeEstimatedFailures(failedCount, count)}`;
+  if (isRootOnlyQuery(q) && count > 0 && shouldUseHistogram)
+    return `${capitalize(countQualifier)}${pluralize(count, 'trace')}${formatFailedClause(histogram, failedCount, count)}`;
   if (listCounts.count === 0 && total === null) {
     if (search.trailer === null) return pendingMessage;
     if (!listCounts.isComplete) return 'No traces found so far';
@@ -85,7 +79,6 @@ export function buildTraceHeadline(input: HeadlineInput): string {
   const errorClause = isExact ? `, ${describeFailedCount(listCounts.failedCount, listCounts.count)} with errors` : '';
   const lowerBound = Math.max(
     listCounts.count,
-    sample?.traces ?? 0,
     listCounts.isComplete || input.traceCount?.isApproximate !== false ? 0 : input.traceCount.count,
   );
   return `${total ?? qualifier + pluralize(lowerBound, 'trace')}${errorClause}`;
@@ -116,29 +109,17 @@ export function formatFailedClause(
 }
 
 /** Returns the prefix for an inexact count: older spans may be missing, and resent exports may be counted twice. */
-export function getCountQualifier({ counted: accuracy, counts, sample, searchedTo, hasExpired }: TraceHistogram) {
+export function getCountQualifier({ counted: accuracy, counts, searchedTo, hasExpired }: TraceHistogram) {
   const hasDuplicates = typeof accuracy === 'object' && 'atMost' in accuracy && accuracy.atLeast < accuracy.atMost;
   // Log records in another cell than their spans can make a count too low as well.
-  if (
-    hasDuplicates &&
-    sample === undefined &&
-    accuracy.atLeast === 0 &&
-    accuracy.atMost > counts.reduce((a, b) => a + b, 0)
-  )
-    return 'about ';
+  if (hasDuplicates && accuracy.atLeast === 0 && accuracy.atMost > counts.reduce((a, b) => a + b, 0)) return 'about ';
   if (searchedTo === null && hasExpired !== true) return hasDuplicates ? 'at most ' : '';
   return hasDuplicates ? 'about ' : 'at least ';
 }
 
 /** Rounds to two significant digits, to avoid false precision. */
-export const roundEstimate = (count: number): number => Number(count.toPrecision(2));
+const roundEstimate = (count: number): number => Number(count.toPrecision(2));
 
 /** Returns `none`, `all`, or the number of failures. */
 const describeFailedCount = (failedCount: number, count: number): string =>
   failedCount === 0 ? 'none' : failedCount === count && count > 1 ? 'all' : formatCount(failedCount);
-
-/** A sample cannot show that none or all of the traces failed. */
-export const describeEstimatedFailures = (failedCount: number, count: number): string =>
-  failedCount === 0 || failedCount === count
-    ? `${failedCount === 0 ? 'none' : 'all'} failed in the sample`
-    : `about ${formatCount(roundEstimate(failedCount))} failed`;

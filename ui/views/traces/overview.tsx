@@ -85,9 +85,7 @@ export function Overview({ histogram, isStale, criteria, search, traceCount, has
   const isHistogramFinal = !isStale && histogram?.isPart !== true;
   const expiredToMs = traceCount?.expiredToMs ?? 0;
   const coverage =
-    displayedHistogram === null || !isHistogramFinal
-      ? null
-      : getChartCoverage(displayedHistogram, search, expiredToMs, zone);
+    displayedHistogram === null || !isHistogramFinal ? null : getChartCoverage(displayedHistogram, expiredToMs, zone);
   const completeFromMs = coverage?.completeFromMs ?? null;
   const hatchedHistogram = useMemo(
     () =>
@@ -223,12 +221,12 @@ export function Overview({ histogram, isStale, criteria, search, traceCount, has
 }
 
 /** Whether the histogram counted every span. */
-const isFullyCounted = ({ sample, searchedTo, hasExpired, isPart }: TraceHistogram): boolean =>
-  sample === undefined && searchedTo === null && hasExpired !== true && isPart !== true;
+const isFullyCounted = ({ searchedTo, hasExpired, isPart }: TraceHistogram): boolean =>
+  searchedTo === null && hasExpired !== true && isPart !== true;
 
-/** Plots the listed traces individually, because a sampled histogram can miss rare traces. */
+/** Plots the listed traces individually, if the histogram does not cover the whole time range. */
 function buildDots(histogram: TraceHistogram, { traces }: SearchState): HeatmapDot[] {
-  if (histogram.sample === undefined && histogram.searchedTo === null) return [];
+  if (histogram.searchedTo === null) return [];
   const { fromMs, stepMs, counts } = histogram;
   return traces
     .map((trace) => {

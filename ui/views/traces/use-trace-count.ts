@@ -11,7 +11,7 @@ import { hasExpiredGap, getCountQuery, type SearchCriteria, type SearchState } f
 function needsCount(criteria: SearchCriteria, histogram: TraceHistogram | null, search: SearchState | null): boolean {
   if (histogram === null || search?.trailer == null) return false;
   if (criteria.isSpanList === true || countListedTraces(search, criteria, histogram.fromMs).isComplete) return false;
-  return !isRootOnlyQuery(criteria.q) || histogram.sample !== undefined;
+  return !isRootOnlyQuery(criteria.q);
 }
 
 /** The value is null if the count is unnecessary, pending or has failed. */
