@@ -153,9 +153,13 @@ export class Cell {
     return this.#retryBudget.retryCount;
   }
 
-  /** Whether any member responds, with or without a quorum. */
+  /** The members that respond, with or without a quorum. */
+  get respondingMembers(): Member[] {
+    return this.members.filter(({ hasResponded, isDown }) => hasResponded && !isDown);
+  }
+
   get isReachable(): boolean {
-    return this.members.some(({ hasResponded, isDown }) => hasResponded && !isDown);
+    return this.respondingMembers.length > 0;
   }
 
   /** Null unless the only members that respond are outdated. The newer view may be that of a member that is down. */

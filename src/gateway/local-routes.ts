@@ -6,20 +6,22 @@ import { serveMetrics } from '../api/metrics/metrics-routes.ts';
 import { openApiRoute } from '../api/v1/openapi-route.ts';
 import type { CellPool } from './cells.ts';
 import type { Cell } from './cell.ts';
+import { unsupportedReleaseMessage } from './member.ts';
 
 export async function localRoutes(
   server: FastifyInstance,
   { cells, ...options }: ServerOptions & { readonly cells: CellPool },
 ): Promise<void> {
   // The gateway is ready even without a quorum: it still forwards stale lookups, and the members' 503 tells clients
-  // when to retry.
+  // when to retry. If it refuses all members, it is not, so that a rollout keeps the gateways that still work.
   serveHealthProbes(server, () => {
-    const ready = cells.all.some((cell) => cell.isReachable);
-    const notReadyReason = ready
-      ? null
-      : (cells.all.map((cell) => cell.outdatedMembersAdvice).find((advice) => advice !== null) ??
-        'no cluster member is reachable from this gateway: check that the nodes are running and that --members or --cells has the correct URLs');
-    return { ready, waiting: notReadyReason };
+    const respondingMembers = cells.all.flatMap((cell) => cell.respondingMembers);
+    if (respondingMembers.some(({ isTooOld }) => !isTooOld)) return { ready: true, waiting: null };
+    if (respondingMembers.length > 0) return { ready: false, waiting: unsupportedReleaseMessage };
+    const waiting =
+      cells.all.map((cell) => cell.outdatedMembersAdvice).find((advice) => advice !== null) ??
+      'no cluster member is reachable from this gateway: check that the nodes are running and that --members or --cells has the correct URLs';
+    return { ready: false, waiting };
   });
 
   serveMetrics(server, options, 'gateway', () => registerCellMetrics(cells, options));

@@ -92,6 +92,7 @@ export interface SocketResponse extends Omit<MemberResponse, 'body'> {
 
 const statusPath = '/api/v1/cluster';
 const upgradeAdvice = `upgrade all nodes to ${oldestSupportedVersion} or later before the gateway (see \`quorate docs upgrade\`)`;
+export const unsupportedReleaseMessage = `a node runs a release before ${oldestSupportedVersion}, which this gateway does not support: ${upgradeAdvice}`;
 
 /**
  * Separate connection pools for ordinary requests, long-lived streams and health probes, so that none of them can block
@@ -244,6 +245,10 @@ export class Member {
     }
   }
 
+  get isTooOld(): boolean {
+    return this.#support === 'too-old';
+  }
+
   /** Rejects unless a probe shows that the member runs a supported release. Exporters retry, and so keep their spans. */
   async #requireSupportedRelease(): Promise<void> {
     if (!this.#hasResponded) {
@@ -252,10 +257,7 @@ export class Member {
     }
     if (!this.#hasResponded) throw new Error('the member has not responded to a health probe');
     if (this.#support !== 'too-old') return;
-    throw new QuorateError(
-      'unavailable',
-      `a node runs a release before ${oldestSupportedVersion}, which this gateway does not support: ${upgradeAdvice}`,
-    );
+    throw new QuorateError('unavailable', unsupportedReleaseMessage);
   }
 
   /** Returns a function that releases the slot. Throws `overloaded` if there are too many streams. */

@@ -1,12 +1,14 @@
 /** Counts, errors and durations by one key, in the shape of `/api/v1/groups`. It is an adapter of the aggregation. */
 import type { CountAccuracy } from '../common/api-types.ts';
 import type { DurationHistogram } from '../common/duration-histogram.ts';
+import { badRequest } from '../common/errors.ts';
+import { limits } from '../common/limits.ts';
 import { durationOperand } from '../common/measures.ts';
 import { formatGroupKey, type GroupKey } from '../query/language/group-key.ts';
 import type { TraceCondition } from '../query/language/query.ts';
 import { caveats } from '../query/measure/caveats.ts';
 import type { ReportRow } from '../query/measure/report/count-rows.ts';
-import { type RollupCoverage, toMoreFlag } from '../query/merge.ts';
+import type { RollupCoverage } from '../query/merge.ts';
 import type { TimeSteps } from '../query/time/time-steps.ts';
 import type { MeasureReads } from './measure-passes.ts';
 import { measureSpans } from './measure-spans.ts';
@@ -37,7 +39,7 @@ export interface SpanGroupsResult extends RollupCoverage {
   readonly counted: CountAccuracy;
 }
 
-/** Rejects as `measureSpans` does. */
+/** Rejects as `measureSpans` does, and with `bad-request` if a span has too many values of the key to be grouped. */
 export async function groupSpans(
   reads: MeasureReads,
   consistency: Consistency | null,
@@ -57,6 +59,12 @@ export async function groupSpans(
     shape: 'groups',
   });
   const { result, caveats: foundCaveats, ...freshness } = measured;
+  // This shape has no warnings, and the counts of the groups would be too low.
+  if (foundCaveats.has(caveats.oversizedSpans))
+    throw badRequest(
+      `some spans have more than ${limits.statisticsSeriesMax} values of ${formatGroupKey(key)}, or values that are too long to be grouped: ` +
+        'exclude those spans, or use an aggregation, which counts them toward the other groups',
+    );
   const toSeries = ({ series, durations }: ReportRow): SpanSeries => {
     const [calls, errors] = series as [number[], number[]];
     return { calls, errors, fineDurations: durations as DurationHistogram };
@@ -72,7 +80,6 @@ export async function groupSpans(
       without: without === undefined ? null : toSeries(without),
       counted: result.counted,
       summarisedFrom: result.notSearched.find(({ reason }) => reason === 'timeout')?.toMs ?? null,
-      ...toMoreFlag(foundCaveats.has(caveats.oversizedSpans)),
     },
   };
 }

@@ -74,6 +74,17 @@ test('the other members of a cell take over', async () => {
   expect([old.requestCount, current.requestCount]).toEqual([0, 10]);
 });
 
+test('a gateway is not ready while it refuses every member', async () => {
+  const member = await startMember('n1', '1.2.0');
+  const gateway = await TestGateway.start({ members: [member.url] });
+  onTestFinished(() => gateway.stop());
+  const fetchReadiness = async (): Promise<unknown> => (await fetch(`${gateway.url}/readyz`)).json();
+  setVersion(member, '1.1.0');
+  await expect.poll(fetchReadiness).toEqual({ ready: false, waiting: refusal.message });
+  setVersion(member, '1.2.0');
+  await expect.poll(fetchReadiness).toMatchObject({ ready: true });
+});
+
 test('a read fails if a cell is too old, and a stale read names that cell', async () => {
   const members = { old: await startMember('n1', '1.1.0'), current: await startMember('n1', '1.2.0') };
   members.current.onRequest = (_request, response) =>

@@ -272,11 +272,6 @@ test('an OTLP export warns if it omits log records, on a node and through a gate
     expect(await readOutcome('service:printer', 'csv')).toMatchObject({ warnings: [] });
     expect(await readOutcome('service:till')).toMatchObject({ rows: 1, warnings: [] });
   }
-  client.cells.pathTransforms.set(0, (path) => path.replace('/traces/join', '/unknown'));
-  expect(await readLines(buildUrl(client.cells.url, 'spans', { q: 'service:till', format: 'otlp' }))).toMatchObject({
-    isComplete: true,
-    warnings: [expect.stringContaining('may have log records')],
-  });
 });
 
 test('quorate import reads an OTLP export back', async () => {

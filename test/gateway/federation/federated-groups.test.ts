@@ -67,6 +67,17 @@ test('keeps the requested steps if a cell ignores their origin, as release 1.2.0
   expect(await fetchGroups(cells.url)).toMatchObject(expected);
 });
 
+test('refuses to group a span that has too many values, on a node and through a gateway', async () => {
+  const nodeUrl = cells.nodes[0]?.url ?? '';
+  const values = Array.from({ length: 1_001 }, (_, n) => ({ stringValue: `item-${n}` }));
+  const fields = { attributes: [{ key: 'items', value: { arrayValue: { values } } }] };
+  await sendSpans(nodeUrl, [{ ...createSpan('cart', -120, {}), fields }]);
+  for (const url of [nodeUrl, cells.url]) {
+    const response = await fetch(`${url}/api/v1/groups?by=items&from=${fromMs - 3 * hourMs}&to=${fromMs - hourMs}`);
+    expect([response.status, await response.text()]).toEqual([400, expect.stringContaining('1000 values of items')]);
+  }
+});
+
 test('a cell answers the request of a 1.2.0 gateway with all that it merges', async () => {
   const stepsFrom = String(fromMs - 20 * minuteMs);
   const parameters = { q: 'fields:2 service:shop', limit: '1000', toInclusive: 'true', stepsFrom };

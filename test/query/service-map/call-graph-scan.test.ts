@@ -302,8 +302,11 @@ test('a gateway keeps the counts of its cells exact only if no trace is split an
   // The second argument is the probability that both spans of a call are in the same cell.
   expectSentCalls(mergeCallGraphs([graph], 1), allTime, () => true);
   expect(listMarkers(mergeCallGraphs([graph, graph], 0.5).backends)).toEqual([true]);
-  const { backends: _, ...olderGraph } = graph;
-  const estimate = { ...olderGraph, edges: graph.edges.map((edge) => ({ ...edge, about: true as const })) };
+  const estimate = {
+    ...graph,
+    edges: graph.edges.map((edge) => ({ ...edge, about: true as const })),
+    backends: (graph.backends ?? []).map((backend) => ({ ...backend, about: true as const })),
+  };
   const { edges, backends } = mergeCallGraphs([graph, estimate], 1);
   expect([listMarkers(edges), listMarkers(backends)]).toEqual([[true], [true]]);
 });
