@@ -74,7 +74,7 @@ test('refuses to group a span that has too many values, on a node and through a 
   await sendSpans(nodeUrl, [{ ...createSpan('cart', -120, {}), fields }]);
   for (const url of [nodeUrl, cells.url]) {
     const response = await fetch(`${url}/api/v1/groups?by=items&from=${fromMs - 3 * hourMs}&to=${fromMs - hourMs}`);
-    expect([response.status, await response.text()]).toEqual([400, expect.stringContaining('1000 values of items')]);
+    expect([response.status, await response.text()]).toEqual([400, expect.stringContaining('more than 1000 values')]);
   }
 });
 
