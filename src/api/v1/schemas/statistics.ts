@@ -52,7 +52,7 @@ const callsPerStep = {
   errors: [numbers, 'The number of failed calls in each step.'],
 } as const;
 const quantiles = {
-  longestNs: [number, 'The longest duration in nanoseconds, rounded up to a microsecond.'],
+  longestNs: [number, 'The longest duration in nanoseconds. It may be rounded up to a microsecond.'],
   p50Ns: [number.nullable(), 'The median duration in nanoseconds, or null if there are no calls.'],
   p95Ns: [number.nullable(), 'The 95th percentile of the duration in nanoseconds, or null if there are no calls.'],
 } as const;

@@ -10,6 +10,7 @@ import type { NumberSummary } from '../../accumulators/number-summary.ts';
 import { getSketchBucketBound } from '../../accumulators/quantile-sketch.ts';
 import type { Tally } from '../../accumulators/tally.ts';
 import { addToCount, sumCounts } from '../../counts.ts';
+import { roundLikeRollups } from '../../rollups/span-labels.ts';
 import type { GroupTable } from '../../vector/group-table.ts';
 import type { Doubles, Vector } from '../../vector/operators.ts';
 import { scoreErrors, scoreSpans } from '../../vector/vector-constants.ts';
@@ -110,9 +111,10 @@ function toDurationHistogram({ distribution, max }: NumberSummary): DurationHist
     addToCount(countsByBucket, toFineBucket(Math.ceil(getSketchBucketBound(bucket))), count),
   );
   const entries = [...countsByBucket].toSorted(([a], [b]) => a - b);
-  return {
-    longestNs: 1_000 * Math.ceil(Number(max) / 1_000),
+  // The result must not depend on whether the spans were scanned or counted from rollups.
+  return roundLikeRollups({
+    longestNs: Number(max),
     buckets: entries.map(([bucket]) => bucket),
     counts: entries.map(([, count]) => count),
-  };
+  });
 }
