@@ -131,8 +131,12 @@ export const search = (range: TimeRange, q: string, filter: string): Required<Re
 /** Which row of an aggregation has the answer, as its first measure. */
 export type ReportRow = 'total' | 'topGroup';
 
-export function readReport({ isComplete, warnings, total, groups }: AggregateResponse, row: ReportRow): number {
-  if (!isComplete) throw new Error(`the answer is incomplete: ${warnings.join('; ')}`);
+export function readReport(response: AggregateResponse, row: ReportRow): number {
+  const { isComplete, notSearched, warnings, total, groups } = response;
+  // A node reports expiry by the time of ingest, which for loaded spans is later than their range. The check of the
+  // answer shows whether spans are missing.
+  const hasOnlyExpired = notSearched.length > 0 && notSearched.every(({ reason }) => reason === 'expired');
+  if (!isComplete && !hasOnlyExpired) throw new Error(`the answer is incomplete: ${warnings.join('; ')}`);
   return Number((row === 'total' ? total : groups[0])?.values[0] ?? 0);
 }
 
