@@ -62,7 +62,12 @@ export class GroupRanking {
   }
 
   readonly #compare = (a: RankedGroup, b: RankedGroup): number =>
-    compareValues(a.value, b.value, this.direction) || compareStrings(a.id, b.id);
+    compareValues(a.value, b.value, this.direction) || compareStrings(this.#toTieKey(a.id), this.#toTieKey(b.id));
+
+  /** `/api/v1/groups` orders equal groups by their one value. Quotes and escapes give its JSON another order. */
+  #toTieKey(id: string): string {
+    return this.#listsMissingKey ? ((JSON.parse(id) as [string | null])[0] ?? '') : id;
+  }
 }
 
 function compareValues(a: ExactNumber | null, b: ExactNumber | null, direction: number): number {
