@@ -55,6 +55,7 @@ const candidates: readonly (readonly [RegExp, readonly string[]])[] = [
   [/SIZE|BYTES/, ['64KiB', '128KiB', '2MiB', '50MB']],
   [/NUMBER|PORT|INDEX/, ['5', '12', '100', '4000', '9000']],
   [/^ROLE/, ['read', 'write']],
+  [/^LEVEL/, ['16', '17']],
   [/^[A-Z]/, ['cart', 'user.email', 'eu-west']],
 ];
 

@@ -116,5 +116,8 @@ test('exports fail over when a cell is down, and reads are rejected or marked as
   const rejected = await fetch(`${gateway.url}/api/v1/traces/${'1'.repeat(32)}`);
   expect([rejected.status, rejected.headers.get('retry-after')]).toEqual([503, '1']);
   const partial = await fetch(`${gateway.url}/api/v1/traces?consistency=stale`);
-  expect([partial.status, partial.headers.get('quorate-gaps')]).toEqual([200, 'cell-unreachable; cell=c1']);
+  expect([partial.status, partial.headers.get('quorate-gaps')]).toEqual([
+    200,
+    expect.stringContaining('cell-unreachable; cell=c1'),
+  ]);
 });

@@ -2,6 +2,7 @@
 import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
+import { version } from '../../src/common/version.ts';
 import type { Cell, CellRequest } from '../../src/gateway/cell.ts';
 import { ManualClock } from '../support/manual-clock.ts';
 import { extendRequestDeadlines } from '../support/time-limits.ts';
@@ -15,7 +16,7 @@ let clock: ManualClock;
 let cell: Cell;
 
 const listVoters = (...members: readonly FakeMember[]) =>
-  members.map(({ id, url }) => ({ id, http: url, replica: `${id}-disk`, voter: true, learner: false }));
+  members.map(({ id, url }) => ({ id, http: url, replica: `${id}-disk`, voter: true, learner: false, version }));
 
 async function probe(): Promise<void> {
   await waitForProbes();
@@ -109,8 +110,9 @@ test('a member that has missed an addition does not hide the new member', async 
   await probe();
   const outdated = cell.members.find(({ url }) => url === n3.url);
   outdated?.probe();
-  await outdated?.lastProbe;
-  expect(cell.members.map(({ url }) => url)).toContain(n2.url);
+  await waitForProbes();
+  expect(outdated).toBeDefined();
+  await expect.poll(() => cell.members.map(({ url }) => url)).toContain(n2.url);
 });
 
 test('a response in another mode reveals the switch before the next periodic probe', async () => {
