@@ -91,6 +91,12 @@ async function restartAs(node: LocalNode, program: string): Promise<void> {
   await startAs(node, program);
 }
 
+/** A read waits until the node has applied all entries. The shutdown then flushes its index, which packing requires. */
+async function restartToPack(node: LocalNode, program: string): Promise<void> {
+  await fetchAnswers(node);
+  await restartAs(node, program);
+}
+
 const fetchFormatLevel = async ({ http }: LocalNode): Promise<number | null> =>
   (await getJson<ApiResponse<'getClusterStatus'>>(`${http}/api/v1/cluster`)).formatLevel;
 
@@ -118,9 +124,8 @@ test(
     const upgradedFirst = [cluster.node('n1'), cluster.node('n2')] as const;
     const upgradedLast = cluster.node('n3');
 
-    // A shutdown flushes the index, which lets the next start pack the entries.
     await sendSpans(upgradedLast.http, createBatch('old'));
-    for (const node of upgradedFirst) await restartAs(node, oldProgram);
+    for (const node of upgradedFirst) await restartToPack(node, oldProgram);
     for (const node of upgradedFirst) await waitForRunIndex(node);
     const initialAnswers = await fetchAnswers(upgradedLast);
     for (const node of upgradedFirst) {
@@ -131,7 +136,7 @@ test(
     // While one voter runs 1.2.0, the others ingest, pack, and purge both their own data and that of 1.2.0.
     await sendSpans(upgradedFirst[0].http, createBatch('mixed'));
     for (const node of upgradedFirst) {
-      await restartAs(node, currentProgramPath);
+      await restartToPack(node, currentProgramPath);
       await waitUntilPacked(node);
     }
     const deletedBatches = ['old', 'mixed'];
