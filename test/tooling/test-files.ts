@@ -16,6 +16,9 @@ const essentialPaths = [
   'test/sim/campaign.test.ts',
   'test/stories/leader-killed.test.ts',
   'test/tooling/generated-pages.test.ts',
+  // All tests of these two modules are slow by the rule.
+  'test/backup/object-stores.test.ts',
+  'test/object-store/bucket-store.test.ts',
 ];
 
 /** A test is slow if it, or one of its helpers, imports one of these. */

@@ -43,8 +43,8 @@ test('keeps the gzipped bundles within their budgets', () => {
 });
 
 // The type check must allow these methods, because it covers the server's modules whose types the UI imports.
-test('bundles no call of Map.prototype.getOrInsert, which older browsers lack', () => {
+test.each(['.getOrInsert', '.toHex('])('bundles no call of %s, which older browsers lack', (call) => {
   const scripts = globSync('assets/*.js', { cwd: distDirectory });
   expect(scripts.length).toBeGreaterThan(4);
-  expect(scripts.filter((file) => readAsset(file).includes('.getOrInsert'))).toEqual([]);
+  expect(scripts.filter((file) => readAsset(file).includes(call))).toEqual([]);
 });
