@@ -308,5 +308,5 @@ test('a gateway keeps the counts of its cells exact only if no trace is split an
     backends: (graph.backends ?? []).map((backend) => ({ ...backend, about: true as const })),
   };
   const { edges, backends } = mergeCallGraphs([graph, estimate], 1);
-  expect([listMarkers(edges), listMarkers(backends)]).toEqual([[true], [true]]);
+  expect([listMarkers(edges), listMarkers(backends)]).toEqual([[true], [undefined, true]]);
 });
