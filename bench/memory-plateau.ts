@@ -18,7 +18,7 @@ const { values } = parseArgs({
 });
 const minutes = parsePositiveInteger(values, 'minutes');
 const exportsPerSecond = parsePositiveInteger(values, 'rate');
-const settings = { QUORATE_COLUMN_CACHE: '32MiB', QUORATE_WORKERS: '1', QUORATE_RETENTION: '5m' };
+const settings = { QUORATE_COLUMN_CACHE: '32MiB', QUORATE_WORKERS: '1', QUORATE_RETENTION: '5min' };
 const sampleIntervalMs = 200;
 
 await Testbed.run({ parentDirectory: tmpdir(), nodeCount: 1, packAfter: '20s' }, async (testbed) => {

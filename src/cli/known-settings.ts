@@ -2,7 +2,14 @@
 import { connectionSettings } from '../config/client-flags.ts';
 import { gatewaySettings } from '../config/gateway-flags.ts';
 import { nodeSettings, startSettings } from '../config/node-flags.ts';
-import { describeUnknownVariables, type Settings, type SettingSources, toVariableName } from '../config/settings.ts';
+import {
+  ConfigError,
+  describeUnknownVariables,
+  isEmptyVariable,
+  type Settings,
+  type SettingSources,
+  toVariableName,
+} from '../config/settings.ts';
 import { commands } from './command-tree.ts';
 
 /** The settings of all commands and their subcommands. */
@@ -17,24 +24,57 @@ export const isBooleanFlag = (argument: string, command: string | undefined): bo
     (settings) => argument.startsWith('--') && settings[argument.slice(2)]?.placeholder === '',
   );
 
-/**
- * Returns a warning for each `QUORATE_*` variable that matches no setting, or that configures the other kind of server
- * than `command`. Client commands often share a server's environment, so their variables are allowed everywhere.
- */
-export function listVariableWarnings(environment: SettingSources['environment'], command?: string): string[] {
+type Environment = SettingSources['environment'];
+
+/** The commands that run servers, and the settings of those servers. */
+const serverSettings = new Map<unknown, Settings>([
+  ['start', startSettings],
+  ['dev', startSettings],
+  ['gateway', gatewaySettings],
+]);
+
+/** The manual uses these variables for other programs: Compose reads the image, and the Collector its token. */
+const foreignVariables = [toVariableName('image'), toVariableName('token')];
+
+/** Client commands often share a server's environment, so the variables of every command are known everywhere. */
+function listUnknownVariables(environment: Environment): string[] {
   const stems = settingTables.flatMap((table) =>
     Object.entries(table).map(([name, { variableStem }]) => variableStem ?? name),
   );
-  const warnings = describeUnknownVariables(environment, [...stems, 'config']);
-  if (command !== 'start' && command !== 'gateway') return warnings;
-  const ownSettings = { ...connectionSettings, ...(command === 'start' ? startSettings : gatewaySettings) };
+  return describeUnknownVariables(environment, [...stems, 'config']);
+}
+
+/**
+ * Throws ConfigError if `command` runs a server, and a variable is unknown or is an empty boolean. Either may have been
+ * meant to enable a protection, such as `--redact-cards`, whose absence nobody would notice.
+ */
+export function rejectDoubtfulVariables(environment: Environment, command: unknown): void {
+  const settings = serverSettings.get(command);
+  if (settings === undefined) return;
+  const emptyBooleans = Object.entries(settings)
+    .filter(([, { placeholder }]) => placeholder === '')
+    .map(([name]) => toVariableName(name))
+    .filter((variable) => isEmptyVariable(environment[variable] ?? 'false'));
+  const ownVariables = Object.entries(environment).filter(([name]) => !foreignVariables.includes(name));
+  const problems = [
+    ...listUnknownVariables(Object.fromEntries(ownVariables)),
+    ...emptyBooleans.map((variable) => `${variable} is empty. Set it to true or false.`),
+  ];
+  if (problems.length > 0) throw new ConfigError(problems.join(' '));
+}
+
+/**
+ * For a client command, returns a warning for each unknown variable. For a server, returns one for each variable that
+ * configures the other kind of server: nodes and gateways can share an environment file.
+ */
+export function listVariableWarnings(environment: Environment, command?: string): string[] {
+  if (!serverSettings.has(command)) return listUnknownVariables(environment);
+  if (command === 'dev') return [];
+  const ownSettings = { ...connectionSettings, ...serverSettings.get(command) };
   const unusedVariables = Object.keys({ ...startSettings, ...gatewaySettings })
     // The container image sets QUORATE_DATA for every command.
     .filter((name) => !(name in ownSettings) && name !== 'data')
     .map(toVariableName)
     .filter((variable) => /^(?!tcp:)./.test(environment[variable] ?? ''));
-  return [
-    ...warnings,
-    ...unusedVariables.map((variable) => `${variable} does not apply to \`quorate ${command}\` and is ignored.`),
-  ];
+  return unusedVariables.map((variable) => `${variable} does not apply to \`quorate ${command}\` and is ignored.`);
 }

@@ -9,7 +9,7 @@ import { commandNames, commands, formatCommandList, suggestFullCommand } from '.
 import { expandHelpArguments } from './commands/help/help.ts';
 import { registerCredentialFlags } from './client/credentials.ts';
 import { version } from '../common/version.ts';
-import { isBooleanFlag, listVariableWarnings } from './known-settings.ts';
+import { isBooleanFlag, listVariableWarnings, rejectDoubtfulVariables } from './known-settings.ts';
 
 /** Methods of yargs that are missing from its type declarations. */
 declare module 'yargs' {
@@ -50,6 +50,7 @@ const parser = yargs(escapeArguments(expandHelpArguments(process.argv.slice(2), 
   .demandCommand(1, 'a command is required: run `quorate --help` to list them')
   .middleware((argv) => {
     [commandName] = argv._;
+    rejectDoubtfulVariables(process.env, commandName);
     registerCredentialFlags(argv);
   })
   .strictCommands()

@@ -2,7 +2,7 @@
 import { resolve } from 'node:path';
 import { invalidTenantNameMessage, isTenantName } from '../common/tenants.ts';
 import { dayMs } from '../common/units.ts';
-import { diagnoseNames, parseDurationMs, splitItems } from './flag-values.ts';
+import { diagnoseNames, findAmbiguousMinutes, parseRetentionMs, splitItems } from './flag-values.ts';
 import { findNameProblem } from './name-problems.ts';
 import { InvalidValue } from './settings.ts';
 
@@ -26,18 +26,19 @@ export interface ArchiveConfig {
 }
 
 /** `isLiteral` confirms a service name that looks like a list or a pattern. */
-type WrittenRule = ArchiveConfig['keep'][number] & { readonly isLiteral: boolean };
+type WrittenRule = ArchiveConfig['keep'][number] & { readonly age: string; readonly isLiteral: boolean };
 
 const splitRules = (text: string): WrittenRule[] =>
   splitItems(text).map((item) => {
     const rule = item.replace(/:literal$/, '');
     const separatorOffset = rule.lastIndexOf('=');
     const [age = '', tenant] = rule.slice(separatorOffset + 1).split(/@(.*)/s);
-    const ageMs = parseDurationMs(age.trim());
+    const ageMs = parseRetentionMs(age.trim());
     return {
       service: rule.slice(0, Math.max(0, separatorOffset)).trim(),
       days: typeof ageMs === 'number' ? ageMs / dayMs : 0,
       ...(tenant !== undefined && { tenant: tenant.trim() }),
+      age: age.trim(),
       isLiteral: rule !== item,
     };
   });
@@ -55,6 +56,10 @@ export const hasAllRetentionRules = (text: string, earlierText: string): boolean
  */
 export function parseRetentionRules(text: string): ArchiveConfig['keep'] | InvalidValue {
   const rules = splitRules(text);
+  for (const { age } of rules) {
+    const ambiguity = findAmbiguousMinutes(age);
+    if (ambiguity !== null) return new InvalidValue(`has the age ${age}, which ${ambiguity.reason}`);
+  }
   const areValid = rules.every(({ service, days }) => isServiceName(service) && Number.isInteger(days) && days > 0);
   const defaultRules = rules.filter(({ service }) => service === '*');
   if (!areValid || toRuleKeys(rules).size < rules.length || defaultRules.some(({ isLiteral }) => isLiteral))

@@ -109,8 +109,10 @@ const durationUnits = [
 ] as const;
 const maxDurationMs = 36_500 * dayMs;
 
+type DurationUnitPatterns = readonly (readonly [word: RegExp, ms: number])[];
+
 /** The accepted duration units. `M` is not among them, because it could mean months. */
-const durationUnitPatterns: readonly (readonly [word: RegExp, ms: number])[] = [
+const durationUnitPatterns: DurationUnitPatterns = [
   [/^(?:w|weeks?)$/i, 7 * dayMs],
   [/^(?:d|days?)$/i, dayMs],
   [/^(?:h|hrs?|hours?)$/i, hourMs],
@@ -119,19 +121,64 @@ const durationUnitPatterns: readonly (readonly [word: RegExp, ms: number])[] = [
   [/^(?:ms|milliseconds?)$/, 1],
 ];
 
-/** Parses a duration such as `7d`, `36h`, `1h30m`, `2 weeks` or `168h0m0s`, and returns milliseconds. */
-export function parseDurationMs(text: string): number | InvalidValue {
-  const isDuration = /^(?:\d{1,10}(?:\.\d{1,9})?\s*[a-z]+[\s,]*)+$/i.test(text);
-  const parts = isDuration ? [...text.matchAll(/([\d.]+)\s*([a-z]+)/gi)] : [];
-  const partsMs = parts.map(
-    ([, number, unit = '']) =>
-      Number(number) * (durationUnitPatterns.find(([pattern]) => pattern.test(unit))?.[1] ?? Number.NaN),
-  );
+/** Years and months have their greatest length, so that nothing is destroyed before the calendar period ends. */
+const retentionUnitPatterns: DurationUnitPatterns = [
+  [/^(?:y|yrs?|years?)$/i, 366 * dayMs],
+  [/^(?:mos?|months?)$/i, 31 * dayMs],
+  ...durationUnitPatterns,
+];
+
+const splitDuration = (text: string): { readonly count: string; readonly unit: string }[] =>
+  /^(?:\d{1,10}(?:\.\d{1,9})?\s*[a-z]+[\s,]*)+$/i.test(text)
+    ? [...text.matchAll(/([\d.]+)\s*([a-z]+)/gi)].map(([, count = '', unit = '']) => ({ count, unit }))
+    : [];
+
+const getUnitMs = (unit: string, patterns: DurationUnitPatterns): number =>
+  patterns.find(([pattern]) => pattern.test(unit))?.[1] ?? Number.NaN;
+
+function sumDurationMs(text: string, patterns: DurationUnitPatterns, examples: string): number | InvalidValue {
+  const partsMs = splitDuration(text).map(({ count, unit }) => Number(count) * getUnitMs(unit, patterns));
   const durationMs = Math.round(partsMs.reduce((sum, partMs) => sum + partMs, 0));
   return durationMs > 0 && durationMs <= maxDurationMs && durationMs % 1_000 === 0
     ? durationMs
-    : new InvalidValue('is not a valid duration. Use 1s to 36500d, for example 7d, 36h, 90m or 45s');
+    : new InvalidValue(`is not a valid duration. Use 1s to 36500d, for example ${examples}`);
 }
+
+/** Parses a duration such as `7d`, `36h`, `1h30m`, `2 weeks` or `168h0m0s`, and returns milliseconds. */
+export const parseDurationMs = (text: string): number | InvalidValue =>
+  sumDurationMs(text, durationUnitPatterns, '7d, 36h, 90m or 45s');
+
+/**
+ * Rejects an `m` that could mean months. It means minutes only after weeks, days or hours, or before seconds: in
+ * `1h30m` and `5m0s`, but not in `6m`, `1y6m` or `6m15d`. Returns null if there is no such `m`.
+ */
+export function findAmbiguousMinutes(text: string): InvalidValue | null {
+  const parts = splitDuration(text);
+  const unitsMs = parts.map(({ unit }) => getUnitMs(unit, durationUnitPatterns));
+  const ambiguous = parts.find(({ unit }, index) => {
+    const followsLargerUnit = (unitsMs[index - 1] ?? 0) > minuteMs;
+    const precedesSmallerUnit = (unitsMs[index + 1] ?? Infinity) < minuteMs;
+    return unit === 'M' || (unit === 'm' && !followsLargerUnit && !precedesSmallerUnit);
+  });
+  return ambiguous === undefined
+    ? null
+    : new InvalidValue(`is ambiguous. Use ${ambiguous.count}min for minutes, or ${ambiguous.count}mo for months`);
+}
+
+/** Parses an age at which data is destroyed. Unlike `parseDurationMs`, it accepts `6mo` and `7y`, but not `6m`. */
+export const parseRetentionMs = (text: string): number | InvalidValue =>
+  findAmbiguousMinutes(text) ?? sumDurationMs(text, retentionUnitPatterns, '7d, 36h, 90min, 6mo or 7y');
+
+/** Like `parseTime`, for a bound of a deletion. An age has the syntax of `parseRetentionMs`. */
+export function parseDeletionTime(text: string): string | InvalidValue {
+  const age = stripAgeMarkers(text);
+  const ageMs = parseRetentionMs(age);
+  if (typeof ageMs === 'number') return new Date(Date.now() - ageMs).toISOString();
+  return findAmbiguousMinutes(age) ?? parseTime(text);
+}
+
+/** Converts `now-1h`, `-1h` and `1h ago` to `1h`. */
+const stripAgeMarkers = (text: string): string => text.replace(/^(?:now)?\s*-\s*|\s+ago$/gi, '');
 
 /**
  * Parses an age (`1h` is an hour ago), a date with an optional time, or a Unix timestamp, and returns an ISO 8601
@@ -142,7 +189,7 @@ export function parseTime(text: string, timeZone?: string): string | InvalidValu
   if (dayOffset >= 0)
     return new Date(getPeriodStartMs(timeZone ?? getLocalTimeZone(), 'd', Date.now(), -dayOffset)).toISOString();
   if (/^now$/i.test(text)) return new Date().toISOString();
-  const ageMs = parseDurationMs(text.replace(/^(?:now)?\s*-\s*|\s+ago$/gi, ''));
+  const ageMs = parseDurationMs(stripAgeMarkers(text));
   if (typeof ageMs === 'number') return new Date(Date.now() - ageMs).toISOString();
   // Seconds, milliseconds, microseconds or nanoseconds: times of this century have 10, 13, 16 or 19 digits.
   if (/^(?:\d{10}|\d{13}|\d{16,19})$/.test(text)) return text.length > 16 ? text : text.padEnd(19, '0');
@@ -158,12 +205,15 @@ export function parseTime(text: string, timeZone?: string): string | InvalidValu
   // JavaScript would parse February 30 as March 2.
   const isValidDate = new Date(date).getUTCDate() === Number(date.slice(-2));
   return Number.isNaN(timeMs) || !isValidDate
-    ? new InvalidValue('is not a valid time. Use an age such as 90m, or a timestamp such as "2026-12-21 13:52"')
+    ? new InvalidValue('is not a valid time. Use an age such as 2h, or a timestamp such as "2026-12-21 13:52"')
     : new Date(isInZone ? fromWallMs(timeZone, timeMs) : timeMs).toISOString();
 }
 
 /** The inverse of `parseDurationMs`. Uses the largest unit that divides the value exactly. */
 export const formatDurationFlag = (durationMs: number): string => formatInLargestUnit(durationMs, durationUnits);
+
+/** The inverse of `parseRetentionMs`. */
+export const formatRetentionFlag = (ageMs: number): string => formatDurationFlag(ageMs).replace(/m$/, 'min');
 
 const byteUnits = [
   ['TB', 1e12],

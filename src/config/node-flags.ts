@@ -22,6 +22,7 @@ import {
   parseHost,
   parseNodeId,
   parseOrigins,
+  parseRetentionMs,
   parseUrl,
   createBooleanSetting,
   createFileSetting,
@@ -238,8 +239,8 @@ const storageSettings = {
     kind: 'scalar',
     placeholder: 'AGE',
     description:
-      'How long spans are kept, for example 7d or 90m. A shorter value takes effect once all voters have it.',
-    parse: parseDurationMs,
+      'How long spans are kept, for example 90min, 7d, 6mo or 7y. A month is 31 days, and a year 366. A shorter value takes effect once all voters have it.',
+    parse: parseRetentionMs,
     default: '<forever>',
   },
   'retention-bytes': {
@@ -302,7 +303,7 @@ const storageSettings = {
     kind: 'list',
     placeholder: 'SERVICE=AGE,...',
     description:
-      'Archive retention period for each service, in whole days, for example payment=400d,*=30d. `*` matches all other services. A rule such as *=7d@staging applies to one tenant, and takes precedence over the rules without a tenant. A trace is kept for the longest period that applies to any of its services, provided that its spans arrive within --archive-trace-window. Shorter periods take effect once all voters have the same rules. New rules can take up to two --archive-every intervals to apply, and never affect existing files.',
+      'Archive retention period for each service, in whole days, for example payment=7y,*=30d. `*` matches all other services. A rule such as *=7d@staging applies to one tenant, and takes precedence over the rules without a tenant. A trace is kept for the longest period that applies to any of its services, provided that its spans arrive within --archive-trace-window. Shorter periods take effect once all voters have the same rules. New rules can take up to two --archive-every intervals to apply, and never affect existing files.',
     parse: parseRetentionRules,
     diagnose: diagnoseRetentionRules,
     onRepeat: 'reject',

@@ -2,8 +2,8 @@
  * Reads the values of a table of settings. Flags override `QUORATE_*` environment variables, which override the config
  * file. The error for an invalid value names its source and the allowed values.
  *
- * An unknown flag or config file key is rejected, with a suggestion of the nearest known name. An unknown variable only
- * causes a warning, because it may belong to another program. The tables are in the `*-flags.ts` files.
+ * An unknown flag or config file key is rejected, with a suggestion of the nearest known name. An empty variable is unset.
+ * The tables are in the `*-flags.ts` files.
  *
  * No value is dropped or reinterpreted silently. A doubtful one causes a warning, so that a working configuration still
  * starts after an upgrade. It is rejected only if it would expose or lose data.
@@ -220,12 +220,8 @@ function readVariableInputs(
   if (stripped.isAmbiguous)
     warn?.(`${variable} contains a "#", and the rest of that line is ignored as a comment. To keep it, use --${name}.`);
   const text = stripQuotes(stripped.text, setting);
-  // Sample environment files leave unused variables empty, so empty means unset. The exception is a setting that
-  // accepts an empty value, such as a boolean flag, which is then enabled.
-  if (text === '' && setting.parse('') instanceof InvalidValue) return [];
-  if (text === '' && setting.placeholder === '')
-    warn?.(`${variable} is empty, which enables --${name}. Set it to true or false.`);
-  return [{ text, origin }];
+  // Sample environment files and templates leave unused variables empty.
+  return text === '' ? [] : [{ text, origin }];
 }
 
 /** Returns the occurrences of each setting in a config file. */
@@ -358,20 +354,32 @@ const isKubernetesVariable = (name: string, text = ''): boolean =>
   /_(?:SERVICE_HOST|SERVICE_PORT(?:_.+)?|PORT_\d+_.+)$/.test(name) ||
   (name.endsWith('_PORT') && /^\w+:\/\//.test(text));
 
-/** Returns a warning for each variable that looks like a `QUORATE_` variable but matches none of `settingNames`. */
+/** Whether Docker sets this variable in a container that is linked to one named `quorate...`. It also sets the ports. */
+const isDockerLinkVariable = (name: string, text = ''): boolean =>
+  name.includes('_ENV_') || (name.endsWith('_NAME') && /^\/[^/]+\/[^/]+$/.test(text));
+
+/** Whether a variable has nothing but whitespace, quotes and a comment. */
+export function isEmptyVariable(rawText: string): boolean {
+  const syntax = { kind: 'scalar', placeholder: '' } as const;
+  return stripQuotes(stripComments(rawText, syntax).text, syntax) === '';
+}
+
+/** Returns a message for each variable that looks like a `QUORATE_` variable but matches none of `settingNames`. */
 export function describeUnknownVariables(
   environment: SettingSources['environment'],
   settingNames: readonly string[],
 ): string[] {
   const knownNames = settingNames.map(toVariableName);
-  const unknownNames = Object.keys(environment).filter(
-    (name) =>
+  const unknownVariables = Object.entries(environment).filter(
+    ([name, text = '']) =>
       /^[ \t]*(?:export\s+)?QUORATE[-_.]/i.test(name) &&
       !knownNames.includes(name) &&
-      !isKubernetesVariable(name, environment[name]),
+      !isEmptyVariable(text) &&
+      !isKubernetesVariable(name, text) &&
+      !isDockerLinkVariable(name, text),
   );
-  return unknownNames.map((name) => {
+  return unknownVariables.map(([name]) => {
     const nearest = findNearestName(name.toUpperCase(), knownNames);
-    return `${name} is not a known setting and is ignored.${nearest === undefined ? '' : ` Did you mean ${nearest}?`}`;
+    return `${name} is not a known setting. ${nearest === undefined ? 'Unset or rename it.' : `Did you mean ${nearest}?`}`;
   });
 }

@@ -733,14 +733,11 @@ describe('quorate cluster add, replace and remove', () => {
 });
 
 describe('a usage error prints one message and exits with 1, or with 78 (EX_CONFIG) for a server command', () => {
-  it('an unknown environment variable only causes a warning', async () => {
+  it('a node rejects an unknown environment variable', async () => {
     const { code, stderr } = await runCli(['start', '--data', 'x'], { QUORATE_IDD: 'n1' });
-    const warning = 'Warning: QUORATE_IDD is not a known setting and is ignored. Did you mean QUORATE_ID?';
     expect({ code, stderr }).toEqual({
       code: 78,
-      stderr: expect.stringMatching(
-        `^${RegExp.escape(warning)}\n--id is required.*quorate init.*quorate dev.*\n$`,
-      ) as string,
+      stderr: expect.stringMatching(/^QUORATE_IDD .*QUORATE_ID\?\n$/) as string,
     });
   });
 

@@ -34,7 +34,7 @@ describe('environment variables', () => {
   ])('parses %j as 7d', (text) => expect(withVariables({ QUORATE_RETENTION: text }).retention.ageMs).toBe(7 * dayMs));
 
   test.each([
-    ...['true', 'True', 'TRUE', '1', 'yes', 'on', '"true"', ''].map((text) => [text, true] as const),
+    ...['true', 'True', 'TRUE', '1', 'yes', 'on', '"true"'].map((text) => [text, true] as const),
     ...['false', 'False', '0', 'no', 'off'].map((text) => [text, false] as const),
   ])('parses the boolean %j as %s', (text, isOn) =>
     expect(withVariables({ QUORATE_SERVICE_GRAPH: text }).serviceGraph).toBe(isOn),

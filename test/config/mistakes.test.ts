@@ -76,7 +76,6 @@ describe('flags and variables', () => {
   test.each([
     ['QUORATE_REDACT', 'card #,password', {}],
     ['QUORATE_REDACT', 'password', { redact: 'token' }],
-    ['QUORATE_TENANT_HEADER', '', {}],
   ])('%s=%j with the flags %j starts with a warning', (variable, value, flags) => {
     expect(collectWarnings((warn) => readConfig(flags, { [variable]: value }, warn))).toContain(variable);
   });
@@ -122,8 +121,6 @@ describe('flags and variables', () => {
   test.each([
     ['gateway', 'QUORATE_REDACT'],
     ['start', 'QUORATE_LOGS_TO'],
-    ['start', 'quorate_redact'],
-    ['start', 'QUORATE_HTTP_PORT'],
   ])('quorate %s warns that it ignores %s', (command, variable) => {
     expect(listVariableWarnings({ QUORATE_DATA: '/data', [variable]: '1' }, command)).toEqual([
       expect.stringContaining(variable),

@@ -1,8 +1,7 @@
 /** Parsing and validation of the `quorate start` settings, from flags, the environment and the `--config` file. */
 import { expect, it, describe } from 'vitest';
 import { traceGetSettings } from '../../src/cli/commands/trace/trace-get.ts';
-import { listVariableWarnings } from '../../src/cli/known-settings.ts';
-import { formatDurationFlag, formatStorageSize } from '../../src/config/flag-values.ts';
+import { formatRetentionFlag, formatStorageSize } from '../../src/config/flag-values.ts';
 import { toLimitFlagName } from '../../src/config/limit-flags.ts';
 import { type NodeConfig, readNodeConfig } from '../../src/config/node-config.ts';
 import { nodeSettings } from '../../src/config/node-flags.ts';
@@ -209,13 +208,13 @@ describe('retention', () => {
   it.each([
     ['7d', 7 * dayMs],
     ['36h', 1.5 * dayMs],
-    ['90m', 5_400_000],
+    ['90min', 5_400_000],
     ['45s', 45_000],
     ['1s', 1_000],
     ['36500d', 36_500 * dayMs],
   ])('parses and formats the age %s', (text, ageMs) => {
     expect(config({ flags: { ...requiredFlags, retention: text } }).retention.ageMs).toBe(ageMs);
-    expect(formatDurationFlag(ageMs)).toBe(text);
+    expect(formatRetentionFlag(ageMs)).toBe(text);
   });
 
   it.each([
@@ -237,9 +236,9 @@ describe('retention', () => {
     expect([2 ** 31, 50e9, 1_234_567].map(formatStorageSize)).toEqual(['2GiB', '50GB', '1234567B']);
   });
 
-  it.each(['x', '7', '0d', '-1d', '3M', 'd', '36501d', '1,5d', '500ms', '7d 3'])('rejects the age "%s"', (text) => {
+  it.each(['x', '7', '0d', '-1d', 'd', '36501d', '1,5d', '500ms', '7d 3'])('rejects the age "%s"', (text) => {
     expect(readError({ flags: { ...requiredFlags, retention: text } })).toBe(
-      `--retention: ${JSON.stringify(text)} is not a valid duration. Use 1s to 36500d, for example 7d, 36h, 90m or 45s.`,
+      `--retention: ${JSON.stringify(text)} is not a valid duration. Use 1s to 36500d, for example 7d, 36h, 90min, 6mo or 7y.`,
     );
   });
 
@@ -409,26 +408,6 @@ describe('unknown settings', () => {
     expect(readError({ flags: { ...requiredFlags, sampling: '7d' } })).toMatch(
       /^--sampling is not a valid setting for this command\. Valid settings are --id, /,
     );
-  });
-
-  it('an unknown variable only causes a warning, because it may belong to another program', () => {
-    const environment = { QUORATE_LOGLEVEL: 'x', QUORATE_DEPLOYED_BY: 'helm', QUORATE_URL: 'http://h:1', HOME: '/' };
-    expect(config({ flags: requiredFlags, environment }).logLevel).toBe('info');
-    expect(listVariableWarnings(environment)).toEqual([
-      'QUORATE_LOGLEVEL is not a known setting and is ignored. Did you mean QUORATE_LOG_LEVEL?',
-      'QUORATE_DEPLOYED_BY is not a known setting and is ignored.',
-    ]);
-  });
-
-  it('the variables that Kubernetes injects for a service named quorate are ignored', () => {
-    const environment = {
-      QUORATE_SERVICE_HOST: '10.0.0.9',
-      QUORATE_SERVICE_PORT_OTLP: '4318',
-      QUORATE_PORT: 'tcp://10.0.0.9:4318',
-      QUORATE_PORT_4318_TCP_ADDR: '10.0.0.9',
-      QUORATE_PEERS_SERVICE_HOST: '10.0.0.8',
-    };
-    expect(listVariableWarnings(environment)).toEqual([]);
   });
 
   it('the closest match is chosen by edit distance', () => {

@@ -164,7 +164,7 @@ export function toEnvironment(configuration: Configuration, paths: NodePaths): R
     QUORATE_PACK_AFTER: configuration.packAfter,
     ...(configuration.hasArchive && { QUORATE_ARCHIVE: paths.archive, QUORATE_DUCKDB: paths.duckdb }),
     ...(configuration.hasProofs && { QUORATE_ARCHIVE_PROOFS: 'true' }),
-    ...(retentionHours < Infinity && { QUORATE_RETENTION: `${retentionHours * 60}m` }),
+    ...(retentionHours < Infinity && { QUORATE_RETENTION: `${retentionHours * 60}min` }),
     ...(keep.length > 0 && { QUORATE_ARCHIVE_KEEP: keep.join(',') }),
     ...(configuration.redactsAttributes && {
       QUORATE_REDACT: 'password',

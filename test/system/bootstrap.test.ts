@@ -81,7 +81,7 @@ describe('cluster/bootstrap', () => {
 
   it('passes settings from the environment to the nodes, except for the per-node ones', async () => {
     const settings = {
-      QUORATE_RETENTION: '90m',
+      QUORATE_RETENTION: '90min',
       QUORATE_ID: 'x',
       QUORATE_JOIN: '127.0.0.1:1',
       QUORATE_HTTP: '127.0.0.1:1',

@@ -68,8 +68,9 @@ quorate start --config /etc/quorate/n1.json --log-level debug --redact-cards
 QUORATE_LOG_LEVEL=debug QUORATE_REDACT_CARDS=true quorate start --config /etc/quorate/n1.json
 \`\`\`
 
-- A flag takes precedence over its environment variable. An unknown \`QUORATE_\` variable is ignored with a warning, as is a node's variable on a gateway, and vice versa.
-- An empty variable normally counts as unset, but **it enables a boolean flag**, including \`--force\` and \`--yes\`. Set the variable to \`false\` to disable the flag.
+- A flag takes precedence over its environment variable.
+- A node or gateway does not start with an unknown \`QUORATE_\` variable, which is usually a misspelled setting. It accepts the variables of other commands, those that Kubernetes and Docker set for a service named \`quorate\`, \`QUORATE_IMAGE\` and \`QUORATE_TOKEN\`. A node's variable on a gateway is ignored with a warning, and vice versa.
+- An empty variable counts as unset. A node does not start if one of its boolean variables is empty: use \`true\` or \`false\`.
 - This page covers nodes and gateways. For other flags, see the [command reference](commands.md), or run \`quorate COMMAND --help\`.
 
 ## How values are read
@@ -79,6 +80,8 @@ A value that was probably meant differently causes a warning that names its flag
 | Input | Result |
 | --- | --- |
 | A text file | It must be UTF-8, with or without a byte order mark. In an environment file, the mark can become part of the first variable's name, which is an error. |
+| A duration | Use \`s\`, \`m\` or \`min\`, \`h\`, \`d\` and \`w\`, as in \`7d\` or \`1h30m\`. |
+| An age at which data is destroyed: \`--retention\`, \`--archive-keep\`, \`keep\` in \`--archive-rules\`, \`--keep\` of a backup, or a bound of a deletion | You can also use \`mo\` (31 days) and \`y\` (366 days). An \`m\` that could mean months, as in \`6m\` or \`1y6m\`, is rejected: write \`6min\` or \`6mo\`. |
 | A list | Separate the items with commas. In the configuration file, you can also use an array. |
 | Quotes around a value | They are removed. Quotes within free text (\`--where\` and \`--ticket\`) are kept. |
 | A space and \`#\` in a variable | The rest of the line is a comment. If it could be part of the value, Quorate warns. |

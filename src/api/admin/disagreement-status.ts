@@ -1,5 +1,5 @@
 /** Formats the settings on which the voters disagree for the cluster status. */
-import { formatDurationFlag, formatStorageSize } from '../../config/flag-values.ts';
+import { formatRetentionFlag, formatStorageSize } from '../../config/flag-values.ts';
 import type { Disagreement, SettingValue } from '../../replication/policy/disagreements.ts';
 import type { ResponseBody } from '../v1/route.ts';
 import type { routes } from '../v1/routes.ts';
@@ -10,7 +10,7 @@ export function formatDisagreement({ setting, nodes, pending }: Disagreement): D
   const formatValue = (value: SettingValue | null): string | null => {
     if (typeof value !== 'number') return value;
     if (value === Infinity) return 'unlimited';
-    return setting === 'retention-bytes' ? formatStorageSize(value) : formatDurationFlag(value);
+    return setting === 'retention-bytes' ? formatStorageSize(value) : formatRetentionFlag(value);
   };
   const values = nodes.map(({ node, value }) => ({ node, value: formatValue(value) }));
   const list = values.map(({ node, value }) => `${node} ${value ?? 'not reported'}`).join('; ');

@@ -6,7 +6,7 @@ import { readFile } from 'node:fs/promises';
 import { limits } from '../../common/limits.ts';
 import { anyTenant, defaultTenant, invalidTenantNameMessage, isTenantName } from '../../common/tenants.ts';
 import { dayMs } from '../../common/units.ts';
-import { parseDurationMs } from '../../config/flag-values.ts';
+import { findAmbiguousMinutes, parseRetentionMs } from '../../config/flag-values.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
 import { createInvalidFileError, InvalidValue } from '../../config/settings.ts';
 import { decodeTextFile } from '../../platform/text-file.ts';
@@ -109,10 +109,10 @@ const parseTenant = (text: string): string | InvalidValue =>
   text === anyTenant || isTenantName(text) ? text : new InvalidValue(invalidTenantNameMessage);
 
 function parseDays(text: string): number | InvalidValue {
-  const durationMs = parseDurationMs(text);
+  const durationMs = parseRetentionMs(text);
   return typeof durationMs === 'number' && durationMs > 0 && durationMs % dayMs === 0
     ? durationMs / dayMs
-    : new InvalidValue('is not a whole number of days, such as 400d');
+    : (findAmbiguousMinutes(text) ?? new InvalidValue('is not a whole number of days, such as 400d or 7y'));
 }
 
 function parseSamplePpm(text: string): number | InvalidValue {

@@ -6,7 +6,7 @@ import { isObject } from '../json/json-fields.ts';
 import { parseTraceId } from './parameters.ts';
 import { parseQueryParameter } from './query-parameter.ts';
 import { resolveSearchScope } from './search-scope.ts';
-import { parseOptionalTime } from './time-range.ts';
+import { parseDeletionBound } from './deletion-bound.ts';
 import type { DeletionRequest } from '../../service/deletion/deletion-resolver.ts';
 
 const conditionBodyMessage =
@@ -24,7 +24,7 @@ export function parseDeletionCondition(
   if (typeof where !== 'string' || Object.keys(unknownFields).length > 0) throw badRequest(errorMessage);
   if (where.trim() === '') throw badRequest('the condition must not be empty, because it would match every trace');
   const parseBound = (name: string, value: unknown): bigint | null =>
-    value === null ? null : parseOptionalTime(name, value, nowMs);
+    value === null ? null : parseDeletionBound(name, value, nowMs);
   return resolveSearchScope(
     { q: parseQueryParameter(where, 'strict'), to: parseBound('to', to), from: parseBound('from', from) },
     nowMs,

@@ -1,7 +1,7 @@
 /** Turns the arguments of `quorate init` into the settings of each host, and rejects those that contradict each other. */
 import { dayMs, minuteMs } from '../../common/units.ts';
 import type { ResolvedSettings } from '../../config/command-flags.ts';
-import { formatDurationFlag, splitList } from '../../config/flag-values.ts';
+import { formatDurationFlag, formatRetentionFlag, splitList } from '../../config/flag-values.ts';
 import { type initSettings, parseHostName } from '../commands/server/init-settings.ts';
 import { ConfigError, InvalidValue, rejectOrphanFlags, toVariableName } from '../../config/settings.ts';
 import { allInterfaces, hostsOverlap, isLoopback } from '../../platform/hosts.ts';
@@ -125,7 +125,7 @@ function planHosts(hosts: readonly string[], settings: InitSettings): HostPlan[]
       tls: `${installDirectory}/tls`,
       'peer-tls': `${installDirectory}/tls`,
       auth: `${installDirectory}/auth.json`,
-      retention: formatDurationFlag(retention),
+      retention: formatRetentionFlag(retention),
       archive,
       'archive-keep': settings['archive-keep']?.text ?? null,
       'archive-proofs': settings['archive-proofs'] ? 'true' : null,
@@ -134,7 +134,7 @@ function planHosts(hosts: readonly string[], settings: InitSettings): HostPlan[]
     const backupEnvironment = toEnvironment({
       to: backup,
       every: formatDurationFlag(backupEveryMs),
-      'backup-keep': formatDurationFlag(getBackupKeepMs(settings)),
+      'backup-keep': formatRetentionFlag(getBackupKeepMs(settings)),
       metrics: formatAddress({ host: localHost, port: ports.metrics }),
       ...connection,
       url: [localHost, ...hosts.filter((other) => other !== host)].map(getUrl).join(','),
@@ -181,7 +181,7 @@ function rejectContradictions(settings: InitSettings): void {
   const values = Object.fromEntries(Object.entries(settings).filter(([, value]) => value !== null));
   if (archive === null) rejectOrphanFlags(values, ['archive-keep', 'archive-proofs'], 'archive', 'with a destination');
   if (backup === null) rejectOrphanFlags(values, ['backup-keep'], 'backup', 'with a destination');
-  const retentionText = `--retention ${formatDurationFlag(retention)}`;
+  const retentionText = `--retention ${formatRetentionFlag(retention)}`;
   const shortRule = settings['archive-keep']?.rules.find(({ days }) => days * dayMs <= retention);
   if (shortRule !== undefined)
     throw new ConfigError(

@@ -44,7 +44,7 @@ test.each<[string, Flags, string]>([
   ['a', { archive: '/a', 'archive-keep': 'pay=400d,*=30d' }, '*=30d is not longer'],
   ['a', { archive: '/a', 'archive-keep': 'my shop=400d' }, 'special character'],
   ['a', { backup: '/b', 'backup-keep': '29d' }, 'shorter than --retention'],
-  ['a', { backup: '/b', retention: '1m' }, 'before the next backup'],
+  ['a', { backup: '/b', retention: '1min' }, 'before the next backup'],
   ['a', { archive: '/a', backup: '/a/' }, 'overlap'],
   ['a', { archive: 's3://traces', backup: 's3://traces/backup' }, 'overlap'],
   ['a', { archive: '/b/archive', backup: '/b' }, 'overlap'],

@@ -281,7 +281,7 @@ describe('archive', () => {
     const disagreements = listDisagreements(nodes[1]);
     expect(disagreements).toMatchObject([
       { setting: 'archive-keep', inForce: '*=400d' },
-      { setting: 'archive-trace-window', inForce: '5m' },
+      { setting: 'archive-trace-window', inForce: '5min' },
     ]);
     expect(JSON.stringify(disagreements)).not.toMatch(/merger|acme/);
   });

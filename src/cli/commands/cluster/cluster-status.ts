@@ -6,7 +6,7 @@ import type { RetentionLimits } from '../../../common/limits.ts';
 import { describeDroppedRecords } from '../../../common/log-policy.ts';
 import { formatConfirmation } from '../../../common/safety-policy.ts';
 import { connectionSettings } from '../../../config/client-flags.ts';
-import { formatDurationFlag, formatStorageSize } from '../../../config/flag-values.ts';
+import { formatRetentionFlag, formatStorageSize } from '../../../config/flag-values.ts';
 import type { RetentionStatus } from '../../../replication/maintenance/expiry.ts';
 import type { MemberStatus } from '../../../replication/membership/status.ts';
 import { isBacklogReported } from '../../../replication/transport/transport.ts';
@@ -289,7 +289,7 @@ const unlimitedRetention = 'unlimited';
 
 function formatRetention({ ageMs, bytes }: RetentionLimits): string {
   const parts = [
-    ...(ageMs === null ? [] : [formatDurationFlag(ageMs)]),
+    ...(ageMs === null ? [] : [formatRetentionFlag(ageMs)]),
     ...(bytes === null ? [] : [formatStorageSize(bytes)]),
   ];
   return parts.length === 0 ? unlimitedRetention : parts.join(', ');

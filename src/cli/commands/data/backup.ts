@@ -6,7 +6,7 @@ import { formatBytes, formatIsoTime, pluralize } from '../../../common/format.ts
 import { formatBackupName } from '../../../common/backup-status.ts';
 import { parseDestination } from '../../../config/archive-flags.ts';
 import { connectionSettings } from '../../../config/client-flags.ts';
-import { parseAddress, parseDurationMs, createBooleanSetting } from '../../../config/flag-values.ts';
+import { parseAddress, parseDurationMs, parseRetentionMs, createBooleanSetting } from '../../../config/flag-values.ts';
 import { ConfigError, InvalidValue, defineSettings } from '../../../config/settings.ts';
 import { formatGap, listLossyGaps } from '../../../backup/backup-gaps.ts';
 import { keepOverriddenMessage } from '../../../backup/backup-prune.ts';
@@ -57,7 +57,7 @@ export const backupSettings = defineSettings({
     description:
       'Removes log files older than this, for example 35d. Spans that the cluster still has are kept longer, with a warning. Deletions, legal holds and spans that await archiving are always kept. Its environment variable is QUORATE_BACKUP_KEEP.',
     variableStem: 'backup-keep',
-    parse: parseDurationMs,
+    parse: parseRetentionMs,
     default: '<keep everything>',
   },
   'prune-unexpired': {

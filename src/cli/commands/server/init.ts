@@ -2,7 +2,7 @@
 import { join, relative } from 'node:path';
 import { pluralize } from '../../../common/format.ts';
 import { programName } from '../../../common/program-files.ts';
-import { formatDurationFlag } from '../../../config/flag-values.ts';
+import { formatRetentionFlag } from '../../../config/flag-values.ts';
 import { isLoopback } from '../../../platform/hosts.ts';
 import { defineCommand, formatDocsCommand, getArgumentValues, printWarning } from '../../command.ts';
 import { type Deployment, getBackupKeepMs, type InitSettings, planDeployment } from '../../init/deployment.ts';
@@ -84,9 +84,9 @@ function formatNextSteps({ hosts, gateway, sharedName, applicationUrl }: Deploym
   ];
   return [
     `Created ${directory} for ${pluralize(hosts.length, 'node')} with TLS and tokens. Keep it secret: it has the key of the CA.`,
-    `Retention: ${formatDurationFlag(retention)}`,
+    `Retention: ${formatRetentionFlag(retention)}`,
     `Archive:   ${archive === null ? 'none' : `${archive}, kept ${settings['archive-keep']?.text ?? 'forever'}`}`,
-    `Backup:    ${backupHost ? `${backup} from ${backupHost.host}, kept ${formatDurationFlag(getBackupKeepMs(settings))}` : 'none'}`,
+    `Backup:    ${backupHost ? `${backup} from ${backupHost.host}, kept ${formatRetentionFlag(getBackupKeepMs(settings))}` : 'none'}`,
     ...(hosts.length === 1 && backup === null
       ? ['A single node without a backup loses its spans if its disk fails.']
       : []),

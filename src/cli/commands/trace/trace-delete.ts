@@ -4,7 +4,7 @@
  * search or deletion did not cover), and exits with code 1 if a match may remain readable.
  */
 import { connectionSettings } from '../../../config/client-flags.ts';
-import { parseCount, createBooleanSetting, createFileSetting } from '../../../config/flag-values.ts';
+import { parseCount, parseDeletionTime, createBooleanSetting, createFileSetting } from '../../../config/flag-values.ts';
 import { pluralize } from '../../../common/format.ts';
 import { summarizeGaps } from '../../../service/deletion/gaps.ts';
 import { ConfigError, InvalidValue, defineSettings } from '../../../config/settings.ts';
@@ -102,10 +102,12 @@ export const deleteSettings = defineSettings({
   },
   from: {
     ...searchRangeSettings.from,
+    parse: parseDeletionTime,
     description: 'With --where, matches only spans that started after this time: an age such as 1h, or a timestamp.',
   },
   to: {
     ...searchRangeSettings.to,
+    parse: parseDeletionTime,
     description: 'With --where, matches only spans that started before this time: an age such as 1h, or a timestamp.',
   },
   ...connectionSettings,

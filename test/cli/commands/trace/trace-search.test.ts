@@ -324,7 +324,7 @@ elm         9000   <0.1%  50.0 ms   100 ms   150 ms  ▇█
     expect({ code, stderr }).toEqual({
       code: 1,
       stderr:
-        '--from: "lately" is not a valid time. Use an age such as 90m, or a timestamp such as "2026-12-21 13:52".\n',
+        '--from: "lately" is not a valid time. Use an age such as 2h, or a timestamp such as "2026-12-21 13:52".\n',
     });
   });
 
