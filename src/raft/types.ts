@@ -243,7 +243,7 @@ export type RetentionRecord = { readonly [Name in keyof RetentionValues]: Record
 
 /** The content of a `policy` entry. */
 export interface PolicyRecord {
-  /** The cluster epoch, as in `ArchiveState`. `policy` binds only the cluster that recorded it. */
+  /** The cluster epoch, as in `ArchiveState`. `policy` binds only the cluster with this epoch (rule SP5). */
   readonly epoch: string;
   readonly policy: SafetyPolicy;
   /** How often each setting has changed. A confirmation applies to one version. */

@@ -4,7 +4,14 @@
  */
 import type { KeyValueStore } from '../platform/key-value.ts';
 import { RaftLog } from '../raft/log.ts';
-import { type ArchiveState, asIndex, type KnownBackup, type LogIndex, type LogPosition } from '../raft/types.ts';
+import {
+  type ArchiveState,
+  asIndex,
+  type KnownBackup,
+  type LogIndex,
+  type LogPosition,
+  type PolicyState,
+} from '../raft/types.ts';
 import { toArchiveState } from '../store/log/archive-record.ts';
 import type { BaseRecord } from '../store/log/base-record.ts';
 import { mergeDeletionLists } from '../store/log/deletion-list.ts';
@@ -12,6 +19,7 @@ import { type TombstonePart, type TombstoneRecord, groupCompleteDeletions } from
 import type { EntryFinder } from '../store/log/journal-chain.ts';
 import { entryKey, parseJournalKey, journalKey } from '../store/log/log-keys.ts';
 import { dropHoldsOnDeletedTraces, type InheritedArchive, readInheritedArchive } from './inherited-archive.ts';
+import { selectNewestPolicy } from './inherited-policy.ts';
 import { readStoredEntry, readStoredTombstones } from './stored-deletions.ts';
 
 export interface ComplianceState {
@@ -31,6 +39,8 @@ export interface CarriedState {
   readonly deletions: readonly TombstoneRecord[] | null;
   /** Replaces the list of backups in the log. */
   readonly backups?: readonly KnownBackup[];
+  /** Replaces the log's own safety policy if it is newer. */
+  readonly policy?: PolicyState | null;
 }
 
 /**
@@ -81,6 +91,7 @@ async function findNewestArchiveState(logStore: KeyValueStore, base: BaseRecord)
 interface SourceState {
   readonly end: LogPosition;
   readonly compliance: ComplianceState;
+  readonly policy: PolicyState | null;
 }
 
 export interface CarryOverPlan extends CarriedState {
@@ -91,14 +102,15 @@ export interface CarryOverPlan extends CarriedState {
   readonly holdConflict: string | null;
 }
 
-/** Starts from the state of `chosenSource`, and adds the deletions and holds that only the other directories have. */
+/** Starts from the state of `chosenSource`, and adds the deletions, holds and policy that only the other directories have. */
 export function planCarryOver(sources: readonly SourceState[], chosenSource: SourceState): CarryOverPlan {
   const chosenState = chosenSource.compliance;
   const otherSources = sources.filter((source) => source !== chosenSource);
-  const upToDateStates = [
-    chosenState,
-    ...otherSources.filter(({ end }) => RaftLog.isUpToDate(end, chosenSource.end)).map((item) => item.compliance),
+  const upToDateSources = [
+    chosenSource,
+    ...otherSources.filter(({ end }) => RaftLog.isUpToDate(end, chosenSource.end)),
   ];
+  const upToDateStates = upToDateSources.map(({ compliance }) => compliance);
   // An older log may contain holds that were later released, or deletions that were never committed. It is therefore
   // used only if the up-to-date logs are incomplete.
   const selectStates = (isComplete: boolean): readonly ComplianceState[] =>
@@ -122,6 +134,7 @@ export function planCarryOver(sources: readonly SourceState[], chosenSource: Sou
   return {
     archive: archive && { ...archive, holds, hasAllHolds },
     deletions: needsNewJournal ? deletions : null,
+    policy: selectNewestPolicy(upToDateSources.map(({ policy }) => policy)),
     deletionCount: groupCompleteDeletions(deletions).length,
     holdConflict: hasAllHolds
       ? null

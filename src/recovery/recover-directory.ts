@@ -2,7 +2,7 @@
  * Turns a stopped node's directory into the only voter of a new cluster, in two steps:
  *
  * 1. Write one synced batch to the log: the base record of the new cluster, the entries that carry over deletions,
- *    holds and the archive, and a configuration entry. That entry makes the new incarnation the only voter, and records
+ *    holds, the archive and the safety policy, and a configuration entry. That entry makes the new incarnation the only voter, and records
  *    the old cluster and the old replica.
  * 2. Write and sync the hard state of the new incarnation.
  *
@@ -28,7 +28,8 @@ import {
   type Entry,
   type LogMetadata,
   type LogPosition,
-  type PolicyState,
+  type EntryRef,
+  entryKinds,
   toNodeId,
   type ReplicaId,
   toReplicaId,
@@ -39,9 +40,11 @@ import { encodeEntry, getPosition } from '../store/log/entry.ts';
 import { HardStateFile, hardStateSlots } from '../store/log/hard-state.ts';
 import { toStoredMetadata } from '../store/log/log-metadata.ts';
 import { baseKey, entryKey, journalKey, getJournalKind } from '../store/log/log-keys.ts';
+import { encodePolicyRecord } from '../store/log/policy-record.ts';
 import { RecoveryEntryBuilder } from './recovery-entry-builder.ts';
 import { type CarriedState, readComplianceState } from './compliance-state.ts';
 import { appendInheritedArchive } from './inherited-archive.ts';
+import { clampPolicy, inheritPolicy, readNewestPolicy, selectNewestPolicy } from './inherited-policy.ts';
 import { openVerifiedLog, type RecoverySource, requireBase, buildRecoverySource } from './recovery-source.ts';
 
 export interface RecoveryResult {
@@ -79,7 +82,7 @@ export async function recoverDirectory(
     const requiredLevels = log.recoveryResult.formatLevelEntries.map(getRequiredFormatLevel);
     const formatLevel = Math.max(oldBase.formatLevel, hardStateFile.state?.formatLevel ?? 1, ...requiredLevels);
     if (source.interruptedRecovery === null) {
-      const carried = carriedState ?? {
+      const carried: CarriedState = carriedState ?? {
         archive: (await readComplianceState(kvStore, oldBase, log.last.index)).archive,
         deletions: null,
       };
@@ -88,9 +91,14 @@ export async function recoverDirectory(
       // The new entries get a term above every term that this directory has seen.
       const term = asTerm(Math.max(log.last.term, source.state?.term ?? 0, source.state?.promised.term ?? 0) + 1);
       const entryBuilder = new RecoveryEntryBuilder(log.last, { term, timeMs: Math.max(log.lastTimeMs, nowMs) });
-      // The directory may predate the formats of the carried entries, of which tenants are the newest (rule B4).
+      const policy = inheritPolicy(selectNewestPolicy([readNewestPolicy(log), carried.policy]), clusterId, log.last);
+      // The directory may predate the formats of the carried entries (rule B4).
       const hasCarriedEntries = carried.archive !== null || carried.deletions !== null;
-      const newFormatLevel = hasCarriedEntries ? Math.max(formatLevel, minFormatLevelForTenants) : formatLevel;
+      const newFormatLevel = Math.max(
+        formatLevel,
+        hasCarriedEntries ? minFormatLevelForTenants : 0,
+        policy === null ? 0 : entryKinds.policy.formatLevel,
+      );
       if (newFormatLevel !== formatLevel) entryBuilder.append('format-level', encodeFormatLevel(newFormatLevel));
       entryBuilder.appendTombstones(carried.deletions ?? []);
       if (carried.archive !== null)
@@ -99,6 +107,7 @@ export async function recoverDirectory(
           cluster: clusterId,
           nowMs,
         });
+      const policyEntry = policy && entryBuilder.append('policy', encodePolicyRecord(policy));
       const recoveryEntry = entryBuilder.append('configuration', encodeRecovery(source, generateRandomHex()));
       const configuration = createVoterConfiguration(readConfiguration(recoveryEntry).voters);
       const logMetadata = deriveNewClusterMetadata(oldBase, carried, log.last);
@@ -114,14 +123,15 @@ export async function recoverDirectory(
         ],
         { sync: true },
       );
-      return await finishRecovery(hardStateFile, recoveryEntry, newFormatLevel, {
+      return await finishRecovery(hardStateFile, { recoveryEntry, policyEntry }, newFormatLevel, {
         clusterId,
         lastRetained: source.end,
       });
     }
     const recoveryEntry = await log.read(log.last.index);
     const lastRetained = (await log.positionAt(asIndex(recoveryEntry.index - 1))) ?? source.end;
-    return await finishRecovery(hardStateFile, recoveryEntry, formatLevel, {
+    const policyEntry = log.recoveryResult.newestPolicy;
+    return await finishRecovery(hardStateFile, { recoveryEntry, policyEntry }, formatLevel, {
       clusterId: source.clusterId,
       lastRetained,
     });
@@ -158,13 +168,6 @@ function deriveNewClusterMetadata(
   });
 }
 
-/** The safety policy is kept for its history, but must not refer to entries beyond the end of the log (rule SP5). */
-function clampPolicy(state: PolicyState, { index, hash }: LogPosition): PolicyState {
-  if (state.newest.index <= index) return state;
-  const preUpgradeIndex = (state.preUpgradeIndex ?? 0) > index ? null : state.preUpgradeIndex;
-  return { ...state, newest: { index, hash }, preUpgradeIndex };
-}
-
 /** The new cluster never has the entries beyond the end of the log, so a backup that has them cannot continue. */
 function clampBackups(list: BackupList, { index, hash }: LogPosition): BackupList {
   if (list.newest.index <= index) return list;
@@ -197,11 +200,11 @@ function encodeRecovery(source: RecoverySource, incarnation: string): Uint8Array
 
 /**
  * Step 2: writes the hard state of the new incarnation. Its durable tail (`promised`) is the recovery entry, and the
- * end of its local log (`own`) is unchanged.
+ * end of its local log (`own`) is unchanged. It refers to the policy, which thus applies before the log is replayed.
  */
 async function finishRecovery(
   hardStateFile: HardStateFile,
-  recoveryEntry: Entry,
+  { recoveryEntry, policyEntry }: { readonly recoveryEntry: Entry; readonly policyEntry: EntryRef | null },
   formatLevel: number,
   { clusterId, lastRetained }: Omit<RecoveryResult, 'replica'>,
 ): Promise<RecoveryResult> {
@@ -220,6 +223,7 @@ async function finishRecovery(
     configuration: { index: recoveryEntry.index, configuration },
     formatLevel,
     formatLevelWritten: Math.max(formatLevel, hardStateFile.state?.formatLevelWritten ?? 1),
+    ...(policyEntry !== null && { policy: { index: policyEntry.index, hash: policyEntry.hash } }),
   });
   return { clusterId, replica, lastRetained };
 }

@@ -9,13 +9,14 @@ import { openLocalBlockLog, localStoreNames } from '../replication/ap/local-log.
 import type { KeyValueStore } from '../platform/key-value.ts';
 import type { Disk, Platform } from '../platform/platform.ts';
 import { listReplicas } from '../raft/configuration.ts';
-import type { IndexedConfiguration, LogPosition, ReplicaId } from '../raft/types.ts';
+import type { IndexedConfiguration, LogPosition, PolicyState, ReplicaId } from '../raft/types.ts';
 import { BlockLog } from '../store/log/block-log.ts';
 import { decodeConfiguration, type RecoveryOrigin } from '../store/log/configuration-record.ts';
 import type { HardState } from '../store/log/hard-state.ts';
 import type { LogHole } from '../store/log/verified-tail.ts';
 import { type ComplianceState, readComplianceState } from './compliance-state.ts';
 import { decodeInheritedJournal } from './inherited-archive.ts';
+import { readNewestPolicy } from './inherited-policy.ts';
 import { readStoredHardState } from './stored-state.ts';
 
 export interface RecoverySource {
@@ -50,7 +51,7 @@ export interface RecoverySource {
 export async function readRecoverySource(
   platform: Pick<Platform, 'disk' | 'codec' | 'executor'>,
   directory: string,
-): Promise<RecoverySource & { readonly compliance: ComplianceState }> {
+): Promise<RecoverySource & { readonly compliance: ComplianceState; readonly policy: PolicyState | null }> {
   const { disk } = platform;
   const kvStore = await PackedLogStore.open(platform);
   try {
@@ -60,7 +61,7 @@ export async function readRecoverySource(
     const source = await buildRecoverySource(log, { state, directory, localBlockCount });
     const compliance = await readComplianceState(kvStore, requireBase(log), log.last.index);
     const needsNewClusterId = isBehindArchive(decodeInheritedJournal(compliance.archive), source.clusterId);
-    return { ...source, isLocalLogIncomplete, needsNewClusterId, compliance };
+    return { ...source, isLocalLogIncomplete, needsNewClusterId, compliance, policy: readNewestPolicy(log) };
   } finally {
     await kvStore.close();
   }

@@ -15,6 +15,7 @@ import {
   type LogIndex,
   type LogMetadata,
   type NodeId,
+  type PolicyState,
   toReplicaId,
 } from '../raft/types.ts';
 import type { BackupReport } from '../store/log/backup-record.ts';
@@ -28,9 +29,10 @@ import { hasTrace, toTraceSet } from '../store/tombstone-set.ts';
 import { LogMetadataTracker } from '../store/log/log-metadata.ts';
 import { baseKey, entryKey, journalKey, getJournalKind } from '../store/log/log-keys.ts';
 import { CorruptionError } from '../store/storage-errors.ts';
-import { openBackupFile } from './backup-file.ts';
+import { type BackupFile, openBackupFile, readFileBase } from './backup-file.ts';
 import { BackupStateCollector } from './backup-state.ts';
 import type { CarriedState } from './compliance-state.ts';
+import { selectNewestPolicy } from './inherited-policy.ts';
 import { type RecoveryResult, recoverDirectory } from './recover-directory.ts';
 import { readAhead } from './read-ahead.ts';
 import { reindexDirectory } from './reindex-directory.ts';
@@ -97,6 +99,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
     throw new Error(
       `${heldLosses[0]}: change that flag, or restore with --accept-loss, which lists all affected holds`,
     );
+  const policy = selectNewestPolicy([metadata.policy, await readLaterPolicy(options.files, endEntry)]);
   const incarnation = platform.random.bytes(16).toHex();
   const hardStateFile = await HardStateFile.open(await platform.disk.openSlotFile('hard-state', hardStateSlots));
   await hardStateFile.write({
@@ -125,6 +128,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
   };
   const recoveryResult = await recoverDirectory(platform, expectedSource, {
     ...carriedState,
+    policy,
     backups: listInheritedBackups(metadata.backups?.items ?? [], options.source, endEntry),
   });
   const markers = markerCollector.finish();
@@ -142,7 +146,21 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
     ...markerCollector.losses,
   ];
   const first = (base.position.index + 1) as LogIndex;
-  return { ...recoveryResult, ...carriedState, losses, first, endTimeMs: endEntry.timeMs };
+  return { ...recoveryResult, ...carriedState, policy, losses, first, endTimeMs: endEntry.timeMs };
+}
+
+/**
+ * `--until` does not undo a protection that was added later. The base of a file has the policy at the time when the file
+ * was copied. Corrupt files are skipped, because operators use `--until` to work around them.
+ */
+async function readLaterPolicy(files: readonly BackupFile[], end: Entry): Promise<PolicyState | undefined> {
+  for (const file of files.filter(({ last }) => last > end.index).toReversed())
+    try {
+      return (await readFileBase(file)).facts?.policy;
+    } catch (error) {
+      if (!(error instanceof CorruptionError)) throw error;
+    }
+  return undefined;
 }
 
 /**

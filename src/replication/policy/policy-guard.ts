@@ -120,7 +120,8 @@ export class PolicyGuard {
   #toRecord(state: PolicyState | undefined): PolicyRecord {
     const epoch = getClusterEpoch(this.#options.log.clusterId ?? '');
     if (state?.epoch === epoch) return state;
-    // A restored or recovered cluster inherits everything except the policy itself (rule SP5).
+    // A recovery records the inherited policy under the new epoch (rule SP5). Without such an entry, either there was
+    // nothing to inherit, or Quorate 1.2.0 or older recovered the cluster, which has since run on its own flags.
     if (state !== undefined) {
       const { retention } = state;
       return {

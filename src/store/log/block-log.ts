@@ -96,6 +96,7 @@ const emptyRecoveryResult: LogRecoveryResult = {
   configurations: [],
   formatLevelEntries: [],
   trims: [],
+  newestPolicy: null,
 };
 
 export class BlockLog {

@@ -32,6 +32,8 @@ export interface LogRecoveryResult {
   readonly formatLevelEntries: readonly Entry[];
   /** The newest trim entries in ascending order. The disk may have lost their base records (rule F1). */
   readonly trims: readonly Entry[];
+  /** The newest verified `policy` entry. */
+  readonly newestPolicy: Entry | null;
 }
 
 export interface LogRecoveryOptions {
@@ -108,7 +110,7 @@ async function recoverAboveBase(
   }
   if (hasReachedBase) tail.finishAtBase();
 
-  const { end, reason, holes, staleIndexes: staleEntries, configurations, formatLevelEntries } = tail;
+  const { end, reason, holes, staleIndexes: staleEntries, configurations, formatLevelEntries, newestPolicy } = tail;
   const mayHaveLostTrim = tail.hasLostSyncedEntries && !hasReachedBase;
   const trims = [...(mayHaveLostTrim ? await findOlderTrim(kvStore, base, asIndex(nextIndex)) : []), ...tail.trims];
   const verifiedEnd = end === null ? base.position : getPosition(end);
@@ -120,7 +122,7 @@ async function recoverAboveBase(
     );
   }
   const droppedCount = await deleteEntriesAbove(kvStore, verifiedEnd.index);
-  return { verifiedEnd, timeMs, droppedCount, reason, holes, configurations, formatLevelEntries, trims };
+  return { verifiedEnd, timeMs, droppedCount, reason, holes, configurations, formatLevelEntries, trims, newestPolicy };
 }
 
 /**

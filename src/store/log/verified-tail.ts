@@ -46,6 +46,7 @@ export class VerifiedTail {
   #configurations: Entry[] = [];
   #formatLevelEntries: Entry[] = [];
   #trims: Entry[] = [];
+  #newestPolicy: Entry | null = null;
   #staleIndexes: LogIndex[] = [];
 
   constructor(base: LogPosition, durableTail: DurableTail | null) {
@@ -81,6 +82,11 @@ export class VerifiedTail {
   /** The trusted trim entries in ascending order. */
   get trims(): readonly Entry[] {
     return this.#trims.toReversed();
+  }
+
+  /** The newest trusted `policy` entry. */
+  get newestPolicy(): Entry | null {
+    return this.#newestPolicy;
   }
 
   /** Whether the disk lost entries that it had synced. If so, it may also have lost the base record of a trim. */
@@ -144,6 +150,7 @@ export class VerifiedTail {
     if (entry.kind === 'configuration') this.#configurations.push(entry);
     if (entry.kind === 'format-level') this.#formatLevelEntries.push(entry);
     if (entry.kind === 'trim') this.#trims.push(entry);
+    if (entry.kind === 'policy') this.#newestPolicy ??= entry;
     const tail = this.#durableTail?.tail;
     if (entry.index === tail?.index) this.#hasDurableTail = entry.term === tail.term && entry.hash === tail.hash;
   }
@@ -181,6 +188,7 @@ export class VerifiedTail {
     this.#configurations = [];
     this.#formatLevelEntries = [];
     this.#trims = [];
+    this.#newestPolicy = null;
   }
 
   /**

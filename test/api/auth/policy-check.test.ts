@@ -144,20 +144,25 @@ test('a node without --archive raises the alarm until `archive stop`', async () 
 });
 
 test.each(['restore', 'restore --until 1'])(
-  'after `%s`, the policy is recorded afresh, and keeps its history',
+  'after `%s`, the newest policy applies until the printed confirmation weakens it',
   async (command) => {
-    await send(await restart({ trustsTenantHeader: true }));
-    const oldNode = await restart({ trustsTenantHeader: true, redaction });
-    await send(oldNode);
     const [backup, data] = [join(directory, 'backup'), 'restored'];
-    expect(await runCli(['backup', '--url', oldNode.url, '--to', backup])).toMatchObject({ code: 0 });
+    for (const flags of [{}, { trustsTenantHeader: true, redaction }]) {
+      const oldNode = await restart(flags);
+      await send(oldNode);
+      expect(await runCli(['backup', '--url', oldNode.url, '--to', backup])).toMatchObject({ code: 0 });
+    }
     await stop();
-    const { code, stderr } = await runCli([...command.split(' '), '--from', backup, '--data', join(directory, data)]);
-    expect(code, stderr).toBe(0);
+    const restored = await runCli([...command.split(' '), '--from', backup, '--data', join(directory, data)]);
+    const policyConfirmations = ['tenants:1', 'redaction:1'];
+    expect(restored).toMatchObject({ code: 0, stdout: expect.stringContaining(policyConfirmations.join(',')) });
 
-    const node = await restart({ redaction: { ...redaction, hashKey: Buffer.from('another key') } }, data);
+    const weakNode = await restart({}, data);
+    expect([await send(weakNode), (await fetch(`${weakNode.url}/api/v1/traces`)).status]).toEqual([503, 503]);
+    expect(await send(await restart({ trustsTenantHeader: true, redaction }, data))).toBe(200);
+    const newRedaction = { ...redaction, hashKey: Buffer.from('another key') };
+    const node = await restart({ redaction: newRedaction, policyConfirmations }, data);
     expect(await send(node)).toBe(200);
     expect(await fetchPolicy(node)).toEqual({ settings: [{ name: 'redaction', version: 2 }], conflicts: [] });
-    expect(await send(await restart({}, data))).toBe(503);
   },
 );

@@ -171,7 +171,7 @@ test('the end of the older spans is recorded only after all local logs have repl
   expect(getRecord(nodes[0])?.preUpgradeIndex).toBeGreaterThanOrEqual(applied);
 });
 
-test('a recovered cluster records its policy afresh, and keeps the history', async () => {
+test('a recovered cluster inherits the policy with its history, and weakens it only with a confirmation', async () => {
   const { cluster, nodes, write, restart } = await setUp({ policy: { hasAuth: true, ...withKey('lost') } });
   const [{ id, disk }] = nodes;
   const oldPolicy = getRecord(nodes[0])?.policy;
@@ -179,8 +179,9 @@ test('a recovered cluster records its policy afresh, and keeps the history', asy
   const machine = bootPlatform(cluster, disk);
   await cluster.scheduler.complete(readRecoverySource(machine, id).then((source) => recoverDirectory(machine, source)));
   const node = await startSingleNode(cluster, id, disk);
+  await expect(write(node)).rejects.toMatchObject(rejection('auth:1,redaction:1'));
+  await restart(node, withKey('new', 'auth:1', 'redaction:1'));
   await write(node);
-  await restart(node, withKey('new'));
   expect(getRecord(node)?.history).toMatchObject([oldPolicy, { auth: false }]);
   await restart(node, withKey('lost'));
   await expect(write(node)).rejects.toMatchObject(rejection('redaction:2'));

@@ -1,9 +1,11 @@
 /** Formats the messages of `quorate recover` and `quorate restore` about the state that the new cluster inherits. */
 import { pluralize } from '../../../common/format.ts';
-import { type InheritedArchive, listInheritedFiles } from '../../../recovery/inherited-archive.ts';
+import type { CarriedState } from '../../../recovery/compliance-state.ts';
+import { listInheritedFiles } from '../../../recovery/inherited-archive.ts';
+import { listInheritedSettings } from '../../../recovery/inherited-policy.ts';
 
-/** Returns no lines if there are neither deletions nor an archive. */
-export function describePreservedState(archive: InheritedArchive | null, deletionCount: number): readonly string[] {
+/** Returns no lines if there are no deletions, no archive and no safety policy. */
+export function describePreservedState({ archive, policy = null }: CarriedState, deletionCount: number): string[] {
   const preservedItems = [
     ...(deletionCount === 0 ? [] : [pluralize(deletionCount, 'deletion')]),
     ...(archive === null
@@ -13,7 +15,12 @@ export function describePreservedState(archive: InheritedArchive | null, deletio
           pluralize(listInheritedFiles(archive).length, 'archived file'),
         ]),
   ];
-  return preservedItems.length === 0 ? [] : [`preserved: ${preservedItems.join(', ')}`];
+  const settings = listInheritedSettings(policy).join(',');
+  const policyLine = `safety policy: start the nodes with the same flags, or weaken it with --confirm-policy-change ${settings}`;
+  return [
+    ...(preservedItems.length === 0 ? [] : [`preserved: ${preservedItems.join(', ')}`]),
+    ...(settings === '' ? [] : [policyLine]),
+  ];
 }
 
 export const takeOverInstructions = `

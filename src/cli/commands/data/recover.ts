@@ -137,7 +137,7 @@ function formatReport(
     '',
     `voters: ${members.join(', ')}`,
     `longest log: ${getNodeName(longest)}, ${formatPosition(longest.end)}${chosen === longest ? '' : `; kept: ${getNodeName(chosen)}`}`,
-    ...describePreservedState(carryOver.archive, carryOver.deletionCount),
+    ...describePreservedState(carryOver, carryOver.deletionCount),
     ...[...losses, ...(losses.length === 0 ? [] : [describeUnrecoveredChanges(carryOver)]), ...carryOver.losses].map(
       (loss) => `may be lost: ${loss}`,
     ),

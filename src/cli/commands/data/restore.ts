@@ -108,7 +108,7 @@ export const restoreCommand = defineCommand({
     });
     const { clusterId, first: firstIndex, lastRetained, endTimeMs, archive, losses } = restoreResult;
     const summary = [
-      ...describePreservedState(archive, groupCompleteDeletions(restoreResult.deletions ?? []).length),
+      ...describePreservedState(restoreResult, groupCompleteDeletions(restoreResult.deletions ?? []).length),
       ...losses.map((loss) => `may be lost: ${loss}`),
     ];
     if (summary.length > 0) process.stdout.write(`${summary.join('\n')}\n\n`);
