@@ -6,6 +6,7 @@ import { QuorateError } from '../common/errors.ts';
 import type { PortableCondition } from '../query/tasks/portable-condition.ts';
 import type { SpanBatch } from '../query/tasks/span-batch.ts';
 import type { TimeRangeNs } from '../query/time/time-range.ts';
+import type { Fingerprint } from '../store/blocks/fingerprint.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { type ArchiveListener, type FileFault, listSkippedFiles } from '../common/archive-faults.ts';
 import type { RemovedFile } from './coverage.ts';
@@ -98,11 +99,18 @@ export interface IndexPolicy {
   readonly hasSpace: (bytes: number, purpose: 'growth' | 'merge') => boolean;
 }
 
+export interface FileOverlaps {
+  /** Returns the trace fingerprints that both files have, or null if one of the files is not indexed. */
+  listFingerprints(file: ArchivedFile, otherFile: ArchivedFile): readonly Fingerprint[] | null;
+}
+
 /** The index on the node's disk from trace IDs to files. */
 export interface TraceIndex {
   readonly sizeBytes: number;
   /** Adds the files that are missing, and drops those that are no longer needed. */
   update(liveFiles: readonly ArchivedFile[], policy: IndexPolicy): Promise<void>;
+  /** Compares each of `files` with each of `otherFiles`, in one pass over the index. The lists must be disjoint. */
+  findOverlaps(files: readonly ArchivedFile[], otherFiles: readonly ArchivedFile[]): Promise<FileOverlaps>;
 }
 
 /**

@@ -35,7 +35,7 @@ export interface ArchiveStatus extends ArchiverProgress, IntegrityStatus {
   /** This node's --archive location, or null if the flag is not set. */
   readonly place: string | null;
   /** This node's --archive-every and --archive-keep, or null without --archive. */
-  readonly settings: Pick<ArchiveSettings, 'everyMs' | 'keep' | 'traceWindowMs' | 'proofs'> | null;
+  readonly settings: Pick<ArchiveSettings, 'everyMs' | 'keep' | 'proofs'> | null;
   /** The rules of --archive-rules that are in force. Absent if there are none. */
   readonly queryRules?: readonly QueryRuleStatus[];
   /** True if there are query rules, or `settings` omits another tenant's rule for a service. Gateways then route by trace ID. */

@@ -4,6 +4,7 @@
  * cluster.
  */
 import type { Entry, LogIndex, QueryRule } from '../raft/types.ts';
+import type { Fingerprint } from '../store/blocks/fingerprint.ts';
 import type { ArchivedFile, KeepRule } from '../store/log/archive-record.ts';
 import type { TenantTraceIds } from '../store/log/tombstone-record.ts';
 import type { ArchiveListener } from '../common/archive-faults.ts';
@@ -67,6 +68,12 @@ export interface AcceptedContents {
   readonly heldTraces: readonly HeldTrace[];
 }
 
+export interface ComparedFile {
+  readonly file: ArchivedFile;
+  /** The fingerprints that both files have, or null if only their filters can show that. */
+  readonly fingerprints: readonly Fingerprint[] | null;
+}
+
 export interface ArchiveWorker {
   /**
    * Writes the files for a range, or none if it has no spans. Idempotent: the same entries produce the same names and
@@ -90,8 +97,8 @@ export interface ArchiveWorker {
    * Copies each of these traces from `file` into a separate file, skipping traces that it does not contain. Idempotent.
    */
   copyTraces(file: ArchivedFile, traces: readonly HeldTrace[]): Promise<readonly ArchivedFile[]>;
-  /** Returns, for each of `otherFiles`, the traces that it has in common with `file`. Changes nothing. */
-  findSharedTraces(file: ArchivedFile, otherFiles: readonly ArchivedFile[]): Promise<readonly (readonly HeldTrace[])[]>;
+  /** Returns, for each of `otherFiles`, the traces of `file` that it is the first to have. Changes nothing. */
+  findSharedTraces(file: ArchivedFile, otherFiles: readonly ComparedFile[]): Promise<readonly (readonly HeldTrace[])[]>;
   /**
    * Deletes expired files, and any copies of held traces made from them that the log does not list. `listedCopies`
    * names the copies that the log does list, and is null if no trace was ever held. Missing files are ignored. Old

@@ -62,7 +62,7 @@ import { WriteDelegator } from './write-delegator.ts';
 export interface ArchiveOptions extends Pick<PurgerOptions, 'fileAcceptor'> {
   /** The value of --archive, for messages and status. */
   readonly location: string;
-  /** This node's flags. The retention rules and the trace window are subject to the other voters (rule SP7). */
+  /** This node's flags. The retention rules are subject to the other voters (rule SP7). */
   readonly settings: ArchiveSettings;
   /** This node's `--archive-rules`, which are subject to the other voters too. */
   readonly queryRules?: readonly QueryRule[];
@@ -120,7 +120,12 @@ export class Archiver {
     this.#worker = this.#guard.protect(options.worker);
     this.#pollSleeper = new Sleeper(node.context.platform.clock);
     this.#delegator = new WriteDelegator({ node, worker: options.worker, onWritten: this.#recordWritten.bind(this) });
-    this.#expirer = new FileExpirer(node, this.#worker, options.settings, () => this.#isStopped);
+    this.#expirer = new FileExpirer(node, {
+      worker: this.#worker,
+      traceIndex: options.reader?.traceIndex,
+      settings: options.settings,
+      isStopped: () => this.#isStopped,
+    });
     this.#compactor = new JournalCompactor(node);
     this.#rangeReader = new RangeReader(node);
     const { archiveJournal, log } = node.context;
@@ -441,13 +446,10 @@ export class Archiver {
   /** The settings for new entries. Until the voters have decided, this node can only lengthen those of the journal. */
   get #settings(): ArchiveSettings {
     const { settings } = this.#options;
-    const getWindowMs = ({ traceWindowMs = limits.archiveTraceWindowMs }: ArchiveSettings): number => traceWindowMs;
     const previous = this.#node.context.archiveJournal.entries.at(-1)?.settings ?? settings;
-    const { keep, traceWindowMs } = this.#node.requireGroup().settings.archiveRetention ?? {
-      keep: mergeKeepRules(previous.keep, settings.keep),
-      traceWindowMs: Math.max(getWindowMs(previous), getWindowMs(settings)),
-    };
-    return { ...settings, keep, ...(traceWindowMs !== getWindowMs(settings) && { traceWindowMs }) };
+    const keep =
+      this.#node.requireGroup().settings.archiveRetention?.keep ?? mergeKeepRules(previous.keep, settings.keep);
+    return { ...settings, keep };
   }
 
   /** Until the voters have reported, as after a restore, the rules of the journal stay. */
@@ -461,10 +463,9 @@ export class Archiver {
     const [{ replica }, { links, entries }] = [group, this.#node.context.archiveJournal];
     const previous = step.what === 'begin' ? undefined : entries.at(-1)?.settings;
     const queryRules = recordQueryRules(this.#getQueryRules(group), previous);
-    const { proofs = false, traceWindowMs, ...baseSettings } = this.#settings;
+    const { proofs = false, ...baseSettings } = this.#settings;
     const settings = {
       ...baseSettings,
-      ...(traceWindowMs !== undefined && { traceWindowMs }),
       ...(queryRules && { queryRules }),
       omitsAttributeFilter: true,
       ...(proofs && { proofs }),

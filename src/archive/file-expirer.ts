@@ -9,6 +9,7 @@ import type { RaftNode } from '../replication/raft-node.ts';
 import type { ArchivedFile, ArchiveSettings, Hold } from '../store/log/archive-record.ts';
 import { listHeldTraces } from '../store/log/hold-list.ts';
 import { hasTrace, toHeldTraceSet } from '../store/tombstone-set.ts';
+import type { TraceIndex } from './archive-reader.ts';
 import type { ArchiveStep } from './archive-state.ts';
 import type { ArchiveWorker } from './archive-worker.ts';
 import { ArchiveExpiryClock } from './expiry-clock.ts';
@@ -21,18 +22,24 @@ import {
   listSkippedRanges,
   listUnpurgedFiles,
 } from './live-files.ts';
-import { findContinuations } from './trace-continuations.ts';
+import { ContinuationFinder } from './trace-continuations.ts';
 
 /** Soft limit on the copies of held traces in one `expire` entry. The remaining files expire at the next poll. */
 const maxHeldCopiesPerEntry = 1_000;
 
 type ExpireStep = ArchiveStep<'expire'>;
 
+interface FileExpirerOptions {
+  readonly worker: ArchiveWorker;
+  readonly traceIndex: TraceIndex | undefined;
+  /** The settings of this node. */
+  readonly settings: ArchiveSettings;
+  readonly isStopped: () => boolean;
+}
+
 export class FileExpirer {
   readonly #node: RaftNode;
-  readonly #worker: ArchiveWorker;
-  readonly #settings: ArchiveSettings;
-  readonly #isStopped: () => boolean;
+  readonly #options: FileExpirerOptions;
   /**
    * The last `archive` entry whose removed or skipped files have been deleted from the object store. Null until this
    * leader's first cleanup.
@@ -42,11 +49,9 @@ export class FileExpirer {
   #holdsAtLastCheck: readonly Hold[] = [];
   #expiryClock = new ArchiveExpiryClock();
 
-  constructor(node: RaftNode, worker: ArchiveWorker, settings: ArchiveSettings, isStopped: () => boolean) {
+  constructor(node: RaftNode, options: FileExpirerOptions) {
     this.#node = node;
-    this.#worker = worker;
-    this.#settings = settings;
-    this.#isStopped = isStopped;
+    this.#options = options;
   }
 
   /** Discards the state that is valid only while this node is the leader. */
@@ -65,9 +70,9 @@ export class FileExpirer {
     const { entries } = archiveJournal;
     if (this.#cleanedUpThrough !== archive.newest.index) {
       const files = listFilesToDelete(entries, this.#cleanedUpThrough);
-      if (files.length > 0) await this.#worker.remove(files, listHeldCopies(archiveJournal));
+      if (files.length > 0) await this.#options.worker.remove(files, listHeldCopies(archiveJournal));
       const skippedRanges = listSkippedRanges(entries);
-      if (skippedRanges.length > 0) await this.#worker.removeRanges(skippedRanges);
+      if (skippedRanges.length > 0) await this.#options.worker.removeRanges(skippedRanges);
       this.#cleanedUpThrough = archive.newest.index;
     }
     const nowMs = platform.clock.monotonicMs();
@@ -88,11 +93,13 @@ export class FileExpirer {
     const { archiveJournal, logger } = this.#node.context;
     const names: string[] = [];
     const held: ArchivedFile[] = [];
-    for (const file of listExpiredFiles(archiveJournal, timeMs)) {
-      if (held.length >= maxHeldCopiesPerEntry || this.#isStopped()) break;
+    const expiredFiles = listExpiredFiles(archiveJournal, timeMs);
+    const finder = new ContinuationFinder({ ...this.#options, node: this.#node, timeMs, expiredFiles });
+    for (const file of expiredFiles) {
+      if (held.length >= maxHeldCopiesPerEntry || this.#options.isStopped()) break;
       try {
         const replacements =
-          parseHeldTraceId(file.name) === null ? await this.#preserveTraces(file, timeMs, holds) : [];
+          parseHeldTraceId(file.name) === null ? await this.#preserveTraces(file, finder, holds) : [];
         if (replacements === null) continue;
         held.push(...replacements);
         names.push(file.name);
@@ -107,9 +114,14 @@ export class FileExpirer {
   }
 
   /** Writes the traces that outlive the file to new files. Returns null if the file must wait for a later check. */
-  async #preserveTraces(file: ArchivedFile, timeMs: number, holds: readonly Hold[]): Promise<ArchivedFile[] | null> {
-    const [node, worker] = [this.#node, this.#worker];
-    const continuations = await findContinuations(file, { node, worker, settings: this.#settings, timeMs });
+  async #preserveTraces(
+    file: ArchivedFile,
+    finder: ContinuationFinder,
+    holds: readonly Hold[],
+  ): Promise<ArchivedFile[] | null> {
+    const node = this.#node;
+    const { worker } = this.#options;
+    const continuations = await finder.find(file);
     if (continuations === null) return null;
     const { traces: retainedTraces, untilMs: keepUntilMs } = continuations;
     const { replica, tombstones, tombstoneTracker } = node.requireGroup();

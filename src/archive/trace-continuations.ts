@@ -1,63 +1,110 @@
 /**
- * Keeps a trace whole if its spans are in files with different retention periods (rule J11 in docs/protocol.md).
+ * Keeps a trace whole if its parts are in files with different retention periods (rule J11 in docs/protocol.md).
  *
  * A writer sees only a minute beyond its range (adjacent-blocks.ts), because waiting longer would delay every file. The
- * rest of --archive-trace-window is therefore enforced at expiry, when all parts of a trace are known.
+ * other parts of a trace are therefore found at expiry, however far apart they arrived. A *neighbor* of an expiring
+ * file is a live file with a longer period. The node's trace index finds the few neighbors that are worth reading.
  */
-import { limits } from '../common/limits.ts';
 import { asIndex } from '../raft/types.ts';
 import { hasBlockWithin } from '../replication/maintenance/archive-lookback.ts';
 import type { RaftNode } from '../replication/raft-node.ts';
 import { findArchiveSettings } from '../store/log/archive-journal.ts';
 import type { ArchivedFile, ArchiveSettings } from '../store/log/archive-record.ts';
 import type { HeldTrace } from '../store/log/hold-list.ts';
-import type { ArchiveWorker } from './archive-worker.ts';
+import type { FileOverlaps, TraceIndex } from './archive-reader.ts';
+import type { ArchiveWorker, ComparedFile } from './archive-worker.ts';
 import { hasRange, parseFileRange, parseHeldTraceId } from './file-name.ts';
-import { getRetentionMs, listLiveFiles } from './live-files.ts';
+import { computeExpiryMs, getRetentionMs, listLiveFiles } from './live-files.ts';
 import { hasSelectiveRules } from './query-rule-settings.ts';
 import { RangeReader } from './range-reader.ts';
 
+/** One pass over the trace index serves this many expiring files, whose fingerprints in common it holds in memory. */
+const maxFilesPerPass = 32;
+
 export interface Continuations {
   readonly traces: readonly HeldTrace[];
-  /** When the first of the files in which they continue expires. */
+  /** When the first of these traces no longer continues in any file. */
   readonly untilMs: number;
 }
 
-export interface ContinuationSearch {
+export interface ContinuationFinderOptions {
   readonly node: RaftNode;
   readonly worker: Pick<ArchiveWorker, 'findSharedTraces'>;
+  /** Without an index, every neighbor is read. */
+  readonly traceIndex: Pick<TraceIndex, 'findOverlaps'> | undefined;
   /** The settings of this node. */
   readonly settings: ArchiveSettings;
   /** The time of the expiry clock. */
   readonly timeMs: number;
+  /** The files for which `find` may be called, in that order. */
+  readonly expiredFiles: readonly ArchivedFile[];
 }
 
-/**
- * Returns the traces of an expiring file that continue in a nearby file with a longer retention period. Returns null if
- * such a file may yet be written.
- */
-export async function findContinuations(
-  file: ArchivedFile,
-  { node, worker, settings, timeMs }: ContinuationSearch,
-): Promise<Continuations | null> {
-  const { entries } = node.context.archiveJournal;
-  // A leader with other flags must not shorten the window under which the spans were stored.
-  const allSettings = [settings, findArchiveSettings(entries, file.first) ?? settings];
-  const windowMs = Math.max(...allSettings.map(({ traceWindowMs = limits.archiveTraceWindowMs }) => traceWindowMs));
-  const [fromMs, toMs] = [file.firstMs - windowMs, file.lastMs + windowMs];
-  const mayDiffer = [...allSettings, entries.at(-1)?.settings ?? settings].some(hasSelectiveRules);
-  if (mayDiffer && (timeMs < toMs || (await hasUnarchivedBlockUntil(node, toMs)))) return null;
+const getEndMs = (file: ArchivedFile): number => file.lastMs + getRetentionMs(file);
 
-  const ownRanges = [parseFileRange(file.name)].filter((range) => range !== null);
-  const getEndMs = (other: ArchivedFile): number => other.lastMs + getRetentionMs(other);
-  const neighbors = listLiveFiles(entries)
-    .filter(({ firstMs, lastMs }) => firstMs <= toMs && lastMs >= fromMs)
-    .filter((other) => getRetentionMs(other) > getRetentionMs(file) && getEndMs(other) > timeMs)
-    // Within one range, a trace has only one retention period.
-    .filter(({ name }) => parseHeldTraceId(name) === null && !hasRange(name, ownRanges));
-  const tracesByNeighbor = neighbors.length === 0 ? [] : await worker.findSharedTraces(file, neighbors);
-  const endTimesMs = neighbors.filter((_, index) => tracesByNeighbor[index]?.length !== 0).map(getEndMs);
-  return { traces: tracesByNeighbor.flat(), untilMs: Math.min(Number.MAX_SAFE_INTEGER, ...endTimesMs) };
+/** Serves one expiry check, during which the journal must not change. */
+export class ContinuationFinder {
+  readonly #options: ContinuationFinderOptions;
+  /** The files whose own period has not ended, with the last one to expire first. */
+  readonly #unexpiredFiles: readonly ArchivedFile[];
+  #lastPass: { readonly files: readonly ArchivedFile[]; readonly overlaps: FileOverlaps } | null = null;
+
+  constructor(options: ContinuationFinderOptions) {
+    const { node, timeMs, expiredFiles } = options;
+    const shortestMs = expiredFiles.reduce((periodMs, file) => Math.min(periodMs, getRetentionMs(file)), Infinity);
+    this.#options = options;
+    this.#unexpiredFiles = listLiveFiles(node.context.archiveJournal.entries)
+      .filter((file) => getRetentionMs(file) > shortestMs && getEndMs(file) > timeMs)
+      .filter(({ name }) => parseHeldTraceId(name) === null)
+      .sort((a, b) => getEndMs(b) - getEndMs(a) || 0);
+  }
+
+  /** Returns the traces of an expiring file that continue in a neighbor, or null if such a file may yet be written. */
+  async find(file: ArchivedFile): Promise<Continuations | null> {
+    if (await this.#mayGainNeighbor(file)) return null;
+    const candidates = await this.#listCandidates(file);
+    const tracesByFile = candidates.length === 0 ? [] : await this.#options.worker.findSharedTraces(file, candidates);
+    const firstToExpire = candidates.findLast((_, position) => tracesByFile[position]?.length !== 0);
+    const untilMs = firstToExpire === undefined ? Infinity : getEndMs(firstToExpire.file);
+    return { traces: tracesByFile.flat(), untilMs: Math.min(Number.MAX_SAFE_INTEGER, untilMs) };
+  }
+
+  /** Whether a part that arrives during the lifetime of the file's spans may not be archived yet. */
+  async #mayGainNeighbor(file: ArchivedFile): Promise<boolean> {
+    const { node, settings, timeMs } = this.#options;
+    const { entries } = node.context.archiveJournal;
+    const allSettings = [settings, findArchiveSettings(entries, file.first), entries.at(-1)?.settings];
+    if (!allSettings.some((candidate) => hasSelectiveRules(candidate ?? settings))) return false;
+    // With a period shorter than --retention, the spans live for as long as the log has them.
+    const { expiry, replica } = node.requireGroup();
+    const logExpiryMs = file.lastMs + (expiry.expectedLimits.ageMs ?? 0);
+    if (logExpiryMs <= timeMs) return hasUnarchivedBlockUntil(node, Math.max(computeExpiryMs(file), logExpiryMs));
+    return file.last > replica.base.position.index || hasUnarchivedBlockUntil(node, computeExpiryMs(file));
+  }
+
+  /** Returns the neighbors that the trace index cannot rule out, with the last one to expire first. */
+  async #listCandidates(file: ArchivedFile): Promise<readonly ComparedFile[]> {
+    const retentionMs = getRetentionMs(file);
+    const neighbors = this.#unexpiredFiles.filter((other) => getRetentionMs(other) > retentionMs);
+    if (neighbors.length === 0) return [];
+    const overlaps = await this.#findOverlaps(file);
+    const ownRanges = [parseFileRange(file.name)].filter((range) => range !== null);
+    return neighbors
+      .map((other) => ({ file: other, fingerprints: overlaps?.listFingerprints(file, other) ?? null }))
+      // Within one range, a trace has only one retention period.
+      .filter(({ file: other, fingerprints }) => fingerprints?.length !== 0 && !hasRange(other.name, ownRanges));
+  }
+
+  async #findOverlaps(file: ArchivedFile): Promise<FileOverlaps | null> {
+    const { traceIndex, expiredFiles } = this.#options;
+    if (traceIndex === undefined) return null;
+    if (this.#lastPass?.files.includes(file) !== true) {
+      const start = expiredFiles.indexOf(file);
+      const files = expiredFiles.slice(start, start + maxFilesPerPass);
+      this.#lastPass = { files, overlaps: await traceIndex.findOverlaps(files, this.#unexpiredFiles) };
+    }
+    return this.#lastPass.overlaps;
+  }
 }
 
 async function hasUnarchivedBlockUntil(node: RaftNode, untilMs: number): Promise<boolean> {

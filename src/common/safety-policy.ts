@@ -14,13 +14,7 @@ export const conflictSettings = [...policySettings, 'archive'] as const;
 export type ConflictSetting = (typeof conflictSettings)[number];
 
 /** The settings that determine when data expires. A node with another value rejects no requests. */
-export const retentionSettings = [
-  'retention',
-  'retention-bytes',
-  'archive-keep',
-  'archive-trace-window',
-  'archive-rules',
-] as const;
+export const retentionSettings = ['retention', 'retention-bytes', 'archive-keep', 'archive-rules'] as const;
 export type RetentionSetting = (typeof retentionSettings)[number];
 
 /** The settings that are not recorded, and for which the leader's value applies to the whole cluster. */

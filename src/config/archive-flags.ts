@@ -18,7 +18,6 @@ export interface ArchiveConfig {
   /** The path of the `--archive-rules` file. */
   readonly rulesFile?: string;
   /** Spans of a trace that arrive within this time share its longest retention period. */
-  readonly traceWindowMs?: number;
   /** Whether to record the hashes that proofs need. */
   readonly proofs?: boolean;
   /** The path of the DuckDB executable. Null selects the bundled library, or else the executable on the PATH. */

@@ -236,7 +236,7 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
 function resolveArchiveConfig(values: SettingValues<typeof nodeSettings>): NodeConfig['archive'] {
   const { archive: location, 'archive-keep': keep = [], 'archive-proofs': proofs = false, duckdb = null } = values;
   const everyMs = values['archive-every'] ?? getDefaultValue(nodeSettings['archive-every']);
-  const { 'archive-trace-window': traceWindowMs, 'archive-rules': rulesFile } = values;
+  const { 'archive-rules': rulesFile } = values;
   if (location !== undefined)
     return {
       location,
@@ -244,13 +244,12 @@ function resolveArchiveConfig(values: SettingValues<typeof nodeSettings>): NodeC
       keep,
       proofs,
       duckdb,
-      ...(traceWindowMs !== undefined && { traceWindowMs }),
       ...(rulesFile !== undefined && { rulesFile }),
     };
   const hint = 'with a directory or an S3 bucket';
   rejectOrphanFlags(
     values,
-    ['archive-every', 'archive-keep', 'archive-rules', 'archive-trace-window', 'archive-proofs', 'duckdb'],
+    ['archive-every', 'archive-keep', 'archive-rules', 'archive-proofs', 'duckdb'],
     'archive',
     hint,
   );

@@ -303,7 +303,7 @@ const storageSettings = {
     kind: 'list',
     placeholder: 'SERVICE=AGE,...',
     description:
-      'Archive retention period for each service, in whole days, for example payment=7y,*=30d. `*` matches all other services. A rule such as *=7d@staging applies to one tenant, and takes precedence over the rules without a tenant. A trace is kept for the longest period that applies to any of its services, provided that its spans arrive within --archive-trace-window. Shorter periods take effect once all voters have the same rules. New rules can take up to two --archive-every intervals to apply, and never affect existing files.',
+      'Archive retention period for each service, in whole days, for example payment=7y,*=30d. `*` matches all other services. A rule such as *=7d@staging applies to one tenant, and takes precedence over the rules without a tenant. A trace is kept for the longest period that applies to any of its services. Shorter periods take effect once all voters have the same rules. New rules can take up to two --archive-every intervals to apply, and never affect existing files.',
     parse: parseRetentionRules,
     diagnose: diagnoseRetentionRules,
     onRepeat: 'reject',
@@ -313,14 +313,6 @@ const storageSettings = {
   'archive-rules': createFileSetting(
     'YAML file of rules that keep archived traces for longer than --archive-keep if they match a query or fall into a sample. It is read at startup. Removing, editing or shortening a rule requires --confirm-policy-change. See retention.md.',
   ),
-  'archive-trace-window': {
-    kind: 'scalar',
-    placeholder: 'AGE',
-    description:
-      'Spans and log records of a trace that arrive within this interval of each other are all kept for the longest --archive-keep period that applies to any of them. Those that arrive further apart can expire separately. Use the same value on all nodes.',
-    parse: parseDurationMs,
-    default: '5m',
-  },
   'archive-proofs': createBooleanSetting(
     'Records hashes of archived traces, so that `quorate trace prove` can show an auditor that a trace has not changed since a checkpoint. Applies only to new archive files, and requires --archive. Use the same value on all nodes. See holds.md.',
   ),

@@ -225,8 +225,12 @@ export interface RetentionValues {
   readonly retention: number | null;
   readonly 'retention-bytes': number | null;
   readonly 'archive-keep': readonly { readonly service: string; readonly days: number; readonly tenant?: string }[];
-  readonly 'archive-trace-window': number;
   readonly 'archive-rules': readonly QueryRule[];
+}
+
+interface RecordedValues extends RetentionValues {
+  /** Has no effect, and is carried over unchanged, because 1.2.0 cannot read a record without it. */
+  readonly 'archive-trace-window': number;
 }
 
 export interface RecordedSetting<Value> {
@@ -239,7 +243,7 @@ export interface RecordedSetting<Value> {
 }
 
 /** The retention that the voters have agreed on (rule SP7). */
-export type RetentionRecord = { readonly [Name in keyof RetentionValues]: RecordedSetting<RetentionValues[Name]> };
+export type RetentionRecord = { readonly [Name in keyof RecordedValues]: RecordedSetting<RecordedValues[Name]> };
 
 /** The content of a `policy` entry. */
 export interface PolicyRecord {

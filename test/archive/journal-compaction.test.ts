@@ -86,7 +86,7 @@ test('a random journal with interleaved and abandoned snapshots yields the same 
       () => synthetic.append({ what: 'taken-over', to, skipped: [], warnings: [] }),
       () => synthetic.append({ what: 'skip', first: asIndex(to + 1), to: asIndex(to + 2) }),
       () => synthetic.append({ what: 'begin', to: asIndex(to + random.below(2)) }),
-      () => (synthetic.settings = { ...synthetic.settings, traceWindowMs: position }),
+      () => (synthetic.settings = { ...synthetic.settings, everyMs: position + 1 }),
     ];
     actions[random.below(40)]?.();
   };

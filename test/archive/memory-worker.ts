@@ -1,5 +1,5 @@
 /** An in-memory archive worker, which stores each file as a list of log entries. */
-import type { ArchiveWorker, PurgeTask, WriteTask } from '../../src/archive/archive-worker.ts';
+import type { ArchiveWorker, ComparedFile, PurgeTask, WriteTask } from '../../src/archive/archive-worker.ts';
 import { toPurgedName, formatFileName, toHeldCopyName, type FileNameRange } from '../../src/archive/file-name.ts';
 import { removeRanges, sweepOrphans, type SweepResult, type SweepTask } from '../../src/archive/sweep.ts';
 import type { Entry } from '../../src/raft/types.ts';
@@ -118,11 +118,12 @@ export class MemoryWorker implements ArchiveWorker {
     );
   }
 
-  async findSharedTraces(file: ArchivedFile, otherFiles: readonly ArchivedFile[]): Promise<HeldTrace[][]> {
+  async findSharedTraces(file: ArchivedFile, otherFiles: readonly ComparedFile[]): Promise<HeldTrace[][]> {
     const listIds = ({ name }: ArchivedFile): Set<string> =>
       new Set(this.files.get(name)?.flatMap(({ payload }) => scanTraceIds(payload)));
+    const ownIds = listIds(file);
     return otherFiles.map((other) =>
-      Array.from(listIds(file).intersection(listIds(other)), (traceId) => ({ traceId })),
+      [...listIds(other.file)].filter((traceId) => ownIds.delete(traceId)).map((traceId) => ({ traceId })),
     );
   }
 

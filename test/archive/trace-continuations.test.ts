@@ -1,7 +1,7 @@
 /** A trace whose spans are in files with different retention periods stays whole (rule J11 in docs/protocol.md). */
 import { expect, test } from 'vitest';
 import { dayMs } from '../../src/common/units.ts';
-import type { ArchiveSettings } from '../../src/store/log/archive-record.ts';
+import type { StoreClusterOptions } from '../service/store-cluster.ts';
 import { everyMs, HoldCluster } from './hold-cluster.ts';
 import { MemoryWorker } from './memory-worker.ts';
 
@@ -10,9 +10,9 @@ const keep = [
   { service: 'payment', days: 400 },
 ];
 
-function createCluster(settings: Partial<ArchiveSettings> = {}): HoldCluster {
+function createCluster(options: Partial<StoreClusterOptions> = {}): HoldCluster {
   const worker = new MemoryWorker();
-  return new HoldCluster(worker, { archive: { location: 'memory', settings: { everyMs, keep, ...settings }, worker } });
+  return new HoldCluster(worker, { archive: { location: 'memory', settings: { everyMs, keep }, worker }, ...options });
 }
 
 /** Archives a span of trace 1 for each retention period, with a trace whose number is that period. */
@@ -32,23 +32,43 @@ async function archiveParts(cluster: HoldCluster, periodsDays: readonly number[]
 const countParts = (cluster: HoldCluster): number[] => [1, 2].map((trace) => cluster.findFilesWithTrace(trace).length);
 
 test.each([
-  { periods: [400, 2], gapMs: 70_000, settings: {}, parts: 2 },
-  { periods: [2, 400], gapMs: 295_000, settings: {}, parts: 2 },
-  { periods: [400, 2], gapMs: 310_000, settings: {}, parts: 1 },
-  { periods: [400, 2], gapMs: 3_500_000, settings: { traceWindowMs: 3_600_000 }, parts: 2 },
-])('of parts kept for $periods days and $gapMs ms apart, $parts outlive the shorter period', async (scenario) => {
-  const cluster = createCluster(scenario.settings);
-  await archiveParts(cluster, scenario.periods, scenario.gapMs);
-  // The window in the log applies even if the leader's flags have changed.
-  for (const node of cluster.nodes) {
-    node.crash();
-    node.archive = { location: 'memory', settings: { everyMs, keep }, worker: cluster.worker };
-  }
-  await cluster.startAll();
+  { periods: [400, 2], gapMs: 70_000 },
+  { periods: [2, 400], gapMs: 20 * 60_000 },
+  { periods: [2, 400], gapMs: 1.9 * dayMs },
+  { periods: [400, 2], gapMs: 100 * dayMs },
+])('parts kept for $periods days and $gapMs ms apart both outlive the shorter period', async ({ periods, gapMs }) => {
+  const cluster = createCluster();
+  await archiveParts(cluster, periods, gapMs);
   await cluster.advanceDays(3, 10);
-  expect(countParts(cluster)).toEqual([scenario.parts, 0]);
+  expect(countParts(cluster)).toEqual([2, 0]);
   await cluster.advanceDays(400, 11);
   expect(countParts(cluster)).toEqual([0, 0]);
+});
+
+/** Archives another part of trace 1. */
+async function archiveLatePart(cluster: HoldCluster, days: number): Promise<void> {
+  cluster.worker.keepDays = days;
+  await cluster.write(cluster.nodes[0], [1]);
+  await cluster.runFor(2 * everyMs + 2_000);
+  cluster.worker.keepDays = 9_000;
+}
+
+test('a part that one match has kept is kept again by a later match', async () => {
+  const cluster = createCluster();
+  await archiveParts(cluster, [2, 30], 70_000);
+  await cluster.advanceDays(20, 10);
+  await archiveLatePart(cluster, 400);
+  await cluster.advanceDays(20, 11);
+  expect(countParts(cluster)).toEqual([3, 0]);
+});
+
+test('a part whose period is shorter than --retention is kept if the match arrives while the log has it', async () => {
+  const cluster = createCluster({ retention: { ageMs: 10 * dayMs, bytes: null } });
+  await archiveParts(cluster, [2], 70_000);
+  await cluster.advanceDays(5, 10);
+  await archiveLatePart(cluster, 400);
+  await cluster.advanceDays(20, 11);
+  expect(countParts(cluster)).toEqual([2, 0]);
 });
 
 test('a held trace is copied only when its longest period ends', async () => {
@@ -74,13 +94,20 @@ test.each([
   { queryRules: [], parts: 0 },
   { queryRules: [{ name: 'errors', tenant: 'default', query: 'error', samplePpm: 1e6, days: 400 }], parts: 1 },
 ])(
-  'without service rules, expiry waits for the trace window only under query rules: $queryRules',
+  'without service rules, expiry waits for a part that is not archived yet only under query rules: $queryRules',
   async ({ queryRules, parts }) => {
     const worker = new MemoryWorker();
-    const settings = { everyMs, keep: keep.slice(0, 1), traceWindowMs: 4 * dayMs };
-    const cluster = new HoldCluster(worker, { archive: { location: 'memory', settings, queryRules, worker } });
-    await archiveParts(cluster, [2], 70_000);
-    await cluster.advanceDays(3, 10);
+    const settings = { everyMs, keep: keep.slice(0, 1) };
+    const archive = { location: 'memory', settings, queryRules, worker };
+    const tuning = { archiveMarginMs: 100_000, archiveExpireEveryMs: 1_000 };
+    const cluster = new HoldCluster(worker, { archive, tuning, retention: { ageMs: 60_000, bytes: null } });
+    worker.keepDays = 0;
+    await cluster.startAll();
+    await cluster.write(cluster.nodes[0], [1, 2]);
+    await cluster.runFor(50_000);
+    await cluster.write(cluster.nodes[0], [10]);
+    await cluster.runFor(90_000);
+    expect(worker.writeCount).toBe(1);
     expect(countParts(cluster)).toEqual([parts, parts]);
   },
 );

@@ -132,11 +132,20 @@ export class Model {
     return span.storedHour + 24 * Math.max(0, ...days);
   }
 
+  /** A part with a longer period keeps the other parts of its trace for as long as it is kept itself. */
+  #computeGoneFromHour(span: ModelSpan): number {
+    const getPeriodHours = (part: ModelSpan): number => this.#computeExpiry(part, () => true) - part.storedHour;
+    // After a restore, the span's file may lack the longer-lived spans of its hour.
+    const shortestHours = (span.archive?.keptUntilHour ?? 0) - span.storedHour;
+    const longerParts = this.spans.filter((part) => part.trace === span.trace && getPeriodHours(part) > shortestHours);
+    return Math.max(...[span, ...longerParts].map(({ archive }) => archive?.goneFromHour ?? 0));
+  }
+
   #expire(): void {
     for (const span of this.spans) {
       span.isInLog &&= this.isWithinRetention(span);
       if (span.state === 'deleted' || this.holds.has(span.trace) || span.isInLog) continue;
-      if (this.hour >= (span.archive?.goneFromHour ?? 0) && !this.isWithinRetention(span)) span.state = 'expired';
+      if (this.hour >= this.#computeGoneFromHour(span) && !this.isWithinRetention(span)) span.state = 'expired';
       else if (span.state === 'stored' && this.hour >= (span.archive?.keptUntilHour ?? 0)) span.state = 'unknown';
     }
   }

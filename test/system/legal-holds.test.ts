@@ -13,7 +13,7 @@ const traceId = 'ab'.repeat(16);
 
 test('accepting the loss of a held trace requires --accept-loss, even if its filter is lost too', async () => {
   const location = join(createTestDirectory('legal-holds'), 'archive');
-  const settings = { QUORATE_ARCHIVE: location, QUORATE_ARCHIVE_EVERY: '1s', QUORATE_ARCHIVE_TRACE_WINDOW: '6h' };
+  const settings = { QUORATE_ARCHIVE: location, QUORATE_ARCHIVE_EVERY: '1s' };
   const client = (await startTestCluster({ nodes: 1, settings })).client('n1');
   const fetchStatus = async (): Promise<ArchiveStatus> =>
     ((await (await fetch(`${client.url}/api/v1/cluster`)).json()) as { archive: ArchiveStatus }).archive;
@@ -25,7 +25,6 @@ test('accepting the loss of a held trace requires --accept-loss, even if its fil
     'a hold',
     async () => (await client.sendAdminRequest('POST', '/api/v1/cluster/holds', hold)).status === 200,
   );
-  expect((await fetchStatus()).settings?.traceWindowMs).toBe(6 * 3_600_000);
   const paths = globSync(join(location, '{spans,filters}/*/*/*'));
   for (const path of paths) rmSync(path);
   const args = ['archive', 'accept', paths[0] ?? '', '--lost', '--yes', '--ticket', 'INC-1', '--url', client.url];

@@ -12,7 +12,6 @@ export interface ArchiveProcessConfig {
   readonly location: string;
   readonly everyMs: number;
   readonly keep: ArchiveOptions['settings']['keep'];
-  readonly traceWindowMs?: number;
   readonly proofs?: boolean;
   readonly duckdb: string | null;
 }
@@ -23,14 +22,14 @@ const toReaderDirectory = (dataDir: string): string => join(dataDir, 'archive');
 const toSearchDirectory = (dataDir: string): string => join(toReaderDirectory(dataDir), searchDirectoryName);
 
 export function createArchiveOptions(
-  { location, everyMs, keep, traceWindowMs, proofs = false }: ArchiveProcessConfig,
+  { location, everyMs, keep, proofs = false }: ArchiveProcessConfig,
   dataDir: string,
   logger: Logger,
 ): ArchiveOptions {
   const directory = toDraftDirectory(dataDir);
   return {
     location,
-    settings: { everyMs, keep, ...(traceWindowMs !== undefined && { traceWindowMs }), ...(proofs ? { proofs } : {}) },
+    settings: { everyMs, keep, ...(proofs ? { proofs } : {}) },
     worker: createWritingProcess({ location, directory, onCrash: () => void clearTempDirectory(directory, logger) }),
   };
 }

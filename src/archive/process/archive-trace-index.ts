@@ -18,20 +18,30 @@ import { performance } from 'node:perf_hooks';
 import { toError, QuorateError } from '../../common/errors.ts';
 import { MiB } from '../../common/units.ts';
 import { createMutex } from '../../platform/semaphore.ts';
-import { computeFingerprint } from '../../store/blocks/fingerprint.ts';
+import { computeFingerprint, type Fingerprint } from '../../store/blocks/fingerprint.ts';
 import { CorruptionError } from '../../store/storage-errors.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 import { decodeJsonRecord, encodeJsonRecord } from '../../store/record.ts';
-import { type IndexPolicy, type TraceIndex, type TraceLocation, UnindexedFilesError } from '../archive-reader.ts';
+import {
+  type FileOverlaps,
+  type IndexPolicy,
+  type TraceIndex,
+  type TraceLocation,
+  UnindexedFilesError,
+} from '../archive-reader.ts';
 import { ArchiveFileError, type FileFault, listSkippedFiles } from '../../common/archive-faults.ts';
 import { FilterReader } from '../filter-file.ts';
 import { createDataSubdirectory } from '../../platform/real/private-files.ts';
 import {
+  bucketCount,
   buildEntries,
+  computeBucketsPerStep,
   computeRunBytes,
   findRowGroups,
   countEntries,
   countEntriesByFile,
+  joinBuckets,
+  type JoinSide,
   maxIndexedFiles,
   openRun,
   type IndexRun,
@@ -122,10 +132,7 @@ export class ArchiveTraceIndex implements TraceIndex {
     // A lookup can index newer files in the meantime.
     const obsoleteNames = new Set(this.#state.names.filter((name) => !liveNames.has(name) && !keepsRemovedFile(name)));
     for (const run of this.#state.runs)
-      run.fileCounts ??= await countEntriesByFile(run, this.#shutdownController.signal).catch((error: unknown) => {
-        if (error instanceof CorruptionError) void this.#enqueueChange(() => this.#reset()).catch(() => undefined);
-        throw error;
-      });
+      run.fileCounts ??= await this.#resetIfCorrupt(countEntriesByFile(run, this.#shutdownController.signal));
     // Compact first, because that can free the space for the new files.
     while (await this.#enqueueChange(() => this.#mergeRuns(obsoleteNames)));
     while (this.#listUnindexedFiles(liveFiles).length > 0) await this.#startBuild(liveFiles).done;
@@ -169,6 +176,60 @@ export class ArchiveTraceIndex implements TraceIndex {
         // Another lookup may already have reset the corrupt index.
         await this.#enqueueChange(async () => (this.#state.runs === runs ? this.#reset() : undefined));
       }
+    }
+  }
+
+  async findOverlaps(files: readonly ArchivedFile[], otherFiles: readonly ArchivedFile[]): Promise<FileOverlaps> {
+    await this.#open();
+    const allFiles = [...files, ...otherFiles];
+    try {
+      while (this.#listUnindexedFiles(allFiles).length > 0) await this.#startBuild(allFiles).done;
+    } catch {
+      // The result marks the unindexed files. If a full disk failed the comparison, expiry could never free any space.
+    }
+    const { fileNumbers, runs } = this.#state;
+    const indexedFiles = allFiles.filter(({ name }) => fileNumbers.has(name));
+    const selectSide = (sideFiles: readonly ArchivedFile[]): JoinSide => {
+      const numbers = new Set(sideFiles.flatMap(({ name }) => fileNumbers.get(name) ?? []));
+      const hasFile = ({ fileCounts }: CountedRun): boolean =>
+        fileCounts === null || !numbers.isDisjointFrom(fileCounts);
+      return { fileNumbers: numbers, runs: this.#state.runs.filter(hasFile) };
+    };
+    const shared = new Map<number, Map<number, Set<Fingerprint>>>();
+    const bucketsPerStep = computeBucketsPerStep(runs);
+    const selectSides = () => ({ state: this.#state, left: selectSide(files), right: selectSide(otherFiles) });
+    let sides = selectSides();
+    for (let bucket = 0; bucket < bucketCount; bucket += bucketsPerStep) {
+      this.#shutdownController.signal.throwIfAborted();
+      // The pass does not block changes, which lookups wait for. A merge replaces runs, but keeps the file numbers.
+      if (sides.state !== this.#state) {
+        if (indexedFiles.some(({ name }) => this.#state.fileNumbers.get(name) !== fileNumbers.get(name)))
+          throw new Error('the archive trace index was reset during a comparison of files');
+        sides = selectSides();
+      }
+      const pairs = await this.#resetIfCorrupt(joinBuckets(sides.left, sides.right, bucket, bucket + bucketsPerStep));
+      for (const [fingerprint, file, otherFile] of pairs)
+        shared
+          .getOrInsertComputed(file, () => new Map())
+          .getOrInsertComputed(otherFile, () => new Set())
+          .add(fingerprint);
+    }
+    return {
+      listFingerprints(file, otherFile) {
+        const number = fileNumbers.get(file.name);
+        const otherNumber = fileNumbers.get(otherFile.name);
+        if (number === undefined || otherNumber === undefined) return null;
+        return [...(shared.get(number)?.get(otherNumber) ?? [])];
+      },
+    };
+  }
+
+  async #resetIfCorrupt<Result>(read: Promise<Result>): Promise<Result> {
+    try {
+      return await read;
+    } catch (error) {
+      if (error instanceof CorruptionError) void this.#enqueueChange(() => this.#reset()).catch(() => undefined);
+      throw error;
     }
   }
 

@@ -17,7 +17,7 @@ import type { Fingerprint } from '../../store/blocks/fingerprint.ts';
 import { verifyChecksum, checksumBytes, toDataView, writeChecksum } from '../../store/record.ts';
 import type { FilterReader } from '../filter-file.ts';
 
-const bucketCount = 65_536;
+export const bucketCount = 65_536;
 const headerBytes = checksumBytes + 4 * bucketCount;
 const entryBytes = 8;
 /** An upper bound on the number of row groups in a file. An entry stores `fileNumber * maxRowGroups + rowGroup`. */
@@ -42,6 +42,8 @@ export interface IndexRun extends BucketedEntries {
 
 const getBucket = (fingerprint: Fingerprint): number => Math.floor(fingerprint / 0x1_0000_0000);
 const getLowBits = (fingerprint: Fingerprint): number => fingerprint % 0x1_0000_0000;
+const toFingerprint = (bucket: number, lowBits: number): Fingerprint =>
+  (bucket * 0x1_0000_0000 + (lowBits >>> 0)) as Fingerprint;
 const getBucketStart = (bucketEnds: Uint32Array, bucket: number): number =>
   bucket === 0 ? 0 : (bucketEnds[bucket - 1] as number);
 export const countEntries = ({ bucketEnds }: BucketedEntries): number => bucketEnds[bucketCount - 1] as number;
@@ -69,18 +71,55 @@ export async function findRowGroups(
   return groupsByFile;
 }
 
+/** One side of a join: some files, by number, and the runs that have their entries. */
+export interface JoinSide {
+  readonly fileNumbers: ReadonlySet<number>;
+  readonly runs: readonly IndexRun[];
+}
+
+/** Returns the fingerprints in [firstBucket, endBucket) that files of both sides have (a hash join on `left`). */
+export async function joinBuckets(
+  left: JoinSide,
+  right: JoinSide,
+  firstBucket: number,
+  endBucket: number,
+): Promise<(readonly [fingerprint: Fingerprint, leftFile: number, rightFile: number])[]> {
+  const read = ({ runs }: JoinSide) => Promise.all(runs.map((run) => run.readBuckets(firstBucket, endBucket)));
+  // Start all reads immediately, as in `findRowGroups`.
+  const [leftRuns, rightRuns] = await Promise.all([read(left), read(right)]);
+  const pairs: (readonly [Fingerprint, number, number])[] = [];
+  for (let bucket = firstBucket; bucket < endBucket; bucket += 1) {
+    const leftFiles = new Map<number, Set<number>>();
+    for (const buckets of leftRuns)
+      visitEntries(buckets[bucket - firstBucket], (lowBits, fileNumber) => {
+        if (left.fileNumbers.has(fileNumber)) leftFiles.getOrInsertComputed(lowBits, () => new Set()).add(fileNumber);
+      });
+    if (leftFiles.size === 0) continue;
+    for (const buckets of rightRuns)
+      visitEntries(buckets[bucket - firstBucket], (lowBits, fileNumber) => {
+        const matches = leftFiles.get(lowBits);
+        if (matches === undefined || !right.fileNumbers.has(fileNumber)) return;
+        for (const leftFile of matches) pairs.push([toFingerprint(bucket, lowBits), leftFile, fileNumber]);
+      });
+  }
+  return pairs;
+}
+
+/** `lowBits` is signed, which makes it a cheaper key. */
+function visitEntries(entries: Uint8Array | undefined, visit: (lowBits: number, fileNumber: number) => void): void {
+  if (entries === undefined || entries.length === 0) return;
+  const view = toDataView(entries);
+  for (let offset = 0; offset < entries.length; offset += entryBytes)
+    visit(view.getInt32(offset), Math.floor(view.getUint32(offset + 4) / maxRowGroups));
+}
+
 /** Returns the number of entries of each file. It reads the whole run. */
 export async function countEntriesByFile(run: BucketedEntries, signal: AbortSignal): Promise<Map<number, number>> {
   const [counts, bucketsPerStep] = [new Map<number, number>(), computeBucketsPerStep([run])];
   for (let firstBucket = 0; firstBucket < bucketCount; firstBucket += bucketsPerStep) {
     signal.throwIfAborted();
-    for (const entries of await run.readBuckets(firstBucket, firstBucket + bucketsPerStep)) {
-      const view = toDataView(entries);
-      for (let offset = 0; offset < entries.length; offset += entryBytes) {
-        const fileNumber = Math.floor(view.getUint32(offset + 4) / maxRowGroups);
-        counts.set(fileNumber, (counts.get(fileNumber) ?? 0) + 1);
-      }
-    }
+    for (const entries of await run.readBuckets(firstBucket, firstBucket + bucketsPerStep))
+      visitEntries(entries, (_, fileNumber) => counts.set(fileNumber, (counts.get(fileNumber) ?? 0) + 1));
   }
   return counts;
 }
@@ -170,7 +209,7 @@ export async function writeRun(
   }
 }
 
-function computeBucketsPerStep(sources: readonly BucketedEntries[]): number {
+export function computeBucketsPerStep(sources: readonly BucketedEntries[]): number {
   const meanBucketBytes =
     checksumBytes + (entryBytes * sources.reduce((sum, source) => sum + countEntries(source), 0)) / bucketCount;
   return Math.min(maxBucketsPerStep, 2 ** Math.max(0, Math.floor(Math.log2(mergeStepBytes / meanBucketBytes))));

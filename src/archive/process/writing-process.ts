@@ -6,7 +6,7 @@ import type { ArchiveListener } from '../../common/archive-faults.ts';
 import { archiveWriterUrl } from '../../common/program-files.ts';
 import type { Entry } from '../../raft/types.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
-import type { ArchiveWorker, PurgeTask, WriteTask } from '../archive-worker.ts';
+import type { ArchiveWorker, ComparedFile, PurgeTask, WriteTask } from '../archive-worker.ts';
 import { type FileNameRange, toFilterKey } from '../file-name.ts';
 import type { LocationControl, LocationRequest, OwnerClaim } from '../location-control.ts';
 import type { SweepResult, SweepTask } from '../sweep.ts';
@@ -20,7 +20,7 @@ type WriterCall =
   /** Purges deleted traces from a file. */
   | { readonly kind: 'clean'; readonly task: PurgeTask }
   | { readonly kind: 'sweep'; readonly task: SweepTask }
-  | { readonly kind: 'find-shared'; readonly file: ArchivedFile; readonly otherFiles: readonly ArchivedFile[] }
+  | { readonly kind: 'find-shared'; readonly file: ArchivedFile; readonly otherFiles: readonly ComparedFile[] }
   | { readonly kind: 'copy'; readonly file: ArchivedFile; readonly traces: readonly HeldTrace[] }
   | { readonly kind: 'remove'; readonly files: readonly ArchivedFile[]; readonly copies: readonly string[] | null }
   | { readonly kind: 'remove-ranges'; readonly ranges: readonly FileNameRange[] }
@@ -118,7 +118,7 @@ class WritingProcess implements ArchiveWorker {
 
   findSharedTraces(
     file: ArchivedFile,
-    otherFiles: readonly ArchivedFile[],
+    otherFiles: readonly ComparedFile[],
   ): Promise<readonly (readonly HeldTrace[])[]> {
     return this.#request({ kind: 'find-shared', file, otherFiles });
   }

@@ -48,27 +48,25 @@ const orders: { readonly [Setting in RetentionSetting]: ValueOrder<RetentionValu
     isAsLong: (rules, other) => isDeepStrictEqual(rules, other) || isKeptAsLong(rules, other),
     getLongest: (a, b) => (isDeepStrictEqual(a, b) ? a : mergeKeepRules(a, b)),
   },
-  'archive-trace-window': { isAsLong: (value, other) => value >= other, getLongest: (a, b) => Math.max(a, b) },
   'archive-rules': { isAsLong: hasAllQueryRules, getLongest: mergeQueryRules, isEmpty: (rules) => rules.length === 0 },
 };
 
-type Records = { readonly [Setting in RetentionSetting]: RecordedSetting<RetentionValues[Setting]> };
-
 const buildRecord = (
+  previous: Pick<RetentionRecord, 'archive-trace-window'>,
   build: <Setting extends RetentionSetting>(setting: Setting) => RecordedSetting<RetentionValues[Setting]>,
 ): RetentionRecord => ({
   retention: build('retention'),
   'retention-bytes': build('retention-bytes'),
   'archive-keep': build('archive-keep'),
-  'archive-trace-window': build('archive-trace-window'),
+  'archive-trace-window': previous['archive-trace-window'],
   'archive-rules': build('archive-rules'),
 });
 
-export const emptyRetentionRecord = buildRecord(() => ({ version: 0 }));
+export const emptyRetentionRecord = buildRecord({ 'archive-trace-window': { version: 0 } }, () => ({ version: 0 }));
 
 /** Returns the record that a restored or recovered cluster starts from (rule SP5). */
 export const withoutRetentionValues = (record: RetentionRecord): RetentionRecord =>
-  buildRecord((setting) => ({ version: record[setting].version }));
+  buildRecord(record, (setting) => ({ version: record[setting].version }));
 
 export function isSameRetention<Setting extends RetentionSetting>(
   setting: Setting,
@@ -79,12 +77,12 @@ export function isSameRetention<Setting extends RetentionSetting>(
 }
 
 /** The result equals `record` if there is nothing to propose. */
-export const planRetentionRecord = (record: Records, reports: RetentionReports): RetentionRecord =>
-  buildRecord((setting) => planSetting(setting, record[setting], reports));
+export const planRetentionRecord = (record: RetentionRecord, reports: RetentionReports): RetentionRecord =>
+  buildRecord(record, (setting) => planSetting(setting, record[setting], reports));
 
 /** Returns what applies until `planned` is committed: its longer values, but not yet its shorter ones. */
-export const getRetentionInForce = (record: Records, planned: Records): RetentionRecord =>
-  buildRecord((setting) => {
+export const getRetentionInForce = (record: RetentionRecord, planned: RetentionRecord): RetentionRecord =>
+  buildRecord(record, (setting) => {
     const { version, value: recordedValue } = record[setting];
     const { value } = planned[setting];
     if (value === undefined) return record[setting];

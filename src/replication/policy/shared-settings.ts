@@ -28,7 +28,7 @@ import {
   withoutRetentionValues,
 } from './retention-plan.ts';
 
-export interface ArchiveRetention extends Pick<ArchiveSettings, 'keep' | 'traceWindowMs'> {
+export interface ArchiveRetention extends Pick<ArchiveSettings, 'keep'> {
   readonly rules?: readonly QueryRule[];
 }
 
@@ -82,8 +82,6 @@ export class SharedSettings {
       retention: roundUp(retention.ageMs),
       'retention-bytes': roundUp(retention.bytes),
       'archive-keep': archiveRetention?.keep,
-      'archive-trace-window':
-        archiveRetention === null ? undefined : (archiveRetention.traceWindowMs ?? limits.archiveTraceWindowMs),
       'archive-rules': archiveRetention === null ? undefined : (archiveRetention.rules ?? []),
     });
   }
@@ -100,10 +98,9 @@ export class SharedSettings {
   }
 
   /** The retention of new archive files, or null until enough voters with `--archive` have reported. */
-  get archiveRetention(): Required<Omit<ArchiveRetention, 'rules'>> | null {
-    const { 'archive-keep': keep, 'archive-trace-window': traceWindow } = this.#evaluation.inForce;
-    if (keep.value === undefined || traceWindow.value === undefined) return null;
-    return { keep: keep.value, traceWindowMs: traceWindow.value };
+  get archiveRetention(): Pick<ArchiveRetention, 'keep'> | null {
+    const { value: keep } = this.#evaluation.inForce['archive-keep'];
+    return keep === undefined ? null : { keep };
   }
 
   /** The rules of `--archive-rules` that are in force. */

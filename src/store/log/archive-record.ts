@@ -117,7 +117,7 @@ export interface ArchiveSettings {
   readonly keep: readonly KeepRule[];
   /** The rules of --archive-rules, if there are any. */
   readonly queryRules?: RecordedQueryRules;
-  /** The value of --archive-trace-window, if it is set. */
+  /** Has no effect. Only in entries of 1.2.0 and older, which a snapshot of the journal must reproduce. */
   readonly traceWindowMs?: number;
   /** Whether files get a Merkle tree. Defaults to false. */
   readonly proofs?: boolean;

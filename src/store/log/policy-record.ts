@@ -56,7 +56,6 @@ const retentionFields = {
   retention: optional(nullable(wholeNumber)),
   'retention-bytes': optional(nullable(wholeNumber)),
   'archive-keep': optional(keepRules),
-  'archive-trace-window': optional(wholeNumber),
   'archive-rules': optional(queryRules),
 } satisfies ReadersOf<Partial<RetentionValues>>;
 export const retentionFlags: Reader<Partial<RetentionValues>> = shape(retentionFields);
@@ -66,7 +65,7 @@ const retentionRecord: Reader<RetentionRecord> = shape({
   retention: shape({ ...versionFields, value: retentionFields.retention }),
   'retention-bytes': shape({ ...versionFields, value: retentionFields['retention-bytes'] }),
   'archive-keep': shape({ ...versionFields, value: retentionFields['archive-keep'] }),
-  'archive-trace-window': shape({ ...versionFields, value: retentionFields['archive-trace-window'] }),
+  'archive-trace-window': shape({ ...versionFields, value: optional(wholeNumber) }),
   'archive-rules': withDefault(shape({ ...versionFields, value: retentionFields['archive-rules'] }), { version: 0 }),
 });
 

@@ -21,6 +21,7 @@ import { ArchiveTraceIndex } from '../../../src/archive/process/archive-trace-in
 import { computeRunBytes } from '../../../src/archive/process/index-run.ts';
 import { maxRunEntries, planMerge } from '../../../src/archive/process/merge-plan.ts';
 import { asIndex } from '../../../src/raft/types.ts';
+import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import type { ArchivedFile } from '../../../src/store/log/archive-record.ts';
 import { decodeJsonRecord, encodeJsonRecord } from '../../../src/store/record.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
@@ -106,6 +107,32 @@ test('finds each trace in its files as files are added, and after a restart', as
 });
 
 const keepNone: IndexPolicy = { keepsRemovedFile: () => false, hasSpace: () => true };
+
+test('finds the traces that files share while runs are merged, and marks the files that it cannot index', async () => {
+  const files = createFiles(70);
+  const { index } = open('overlaps', (name) => {
+    if (name === 'file-9') throw new ArchiveFileError([{ name, problem: 'missing', reason: '' }]);
+  });
+  await index.update(files.slice(0, 4), keepNone);
+  const expiring = files.filter(({ name }) => name === 'file-3' || name === 'file-63');
+  const others = files.filter((file) => !expiring.includes(file));
+  const [overlaps] = await Promise.all([
+    index.findOverlaps(expiring, others),
+    index.update(createFiles(140), keepNone),
+  ]);
+  const describeOverlaps = (file: ArchivedFile): unknown =>
+    Object.fromEntries(
+      others.flatMap((other) => {
+        const fingerprints = overlaps.listFingerprints(file, other);
+        return fingerprints?.length === 0 ? [] : [[other.name, fingerprints]];
+      }),
+    );
+  const toShared = (trace: number): unknown => [computeFingerprint(toTraceId(trace))];
+  expect(expiring.map(describeOverlaps)).toEqual([
+    { 'file-2': toShared(9), 'file-4': toShared(12), 'file-9': null },
+    { 'file-62': toShared(189), 'file-64': toShared(192), 'file-9': null },
+  ]);
+});
 
 async function listOtherFiles({ index }: Fixture, file: number, files: readonly ArchivedFile[]): Promise<string[]> {
   const names: string[] = [];

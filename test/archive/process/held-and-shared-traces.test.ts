@@ -10,6 +10,7 @@ import { writeRangeFiles } from '../../../src/archive/process/range-writer.ts';
 import { findSharedTraces } from '../../../src/archive/process/shared-traces.ts';
 import { realCodec } from '../../../src/platform/real/codec.ts';
 import { asIndex } from '../../../src/raft/types.ts';
+import { computeFingerprint } from '../../../src/store/blocks/fingerprint.ts';
 import type { ArchivedFile } from '../../../src/store/log/archive-record.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
 import { createSmallExport } from '../../support/otlp-workload.ts';
@@ -61,13 +62,24 @@ test.each([
   expect(result).toBe(outcome);
 });
 
+test('a file is not read if earlier ones have all the traces that it may share', async () => {
+  const file = await write([refund]);
+  const neighbor = await write([charge]);
+  const fingerprints = [computeFingerprint(Buffer.from(trace.traceId, 'hex'))];
+  const otherFiles = [neighbor, { ...neighbor, name: `${neighbor.name}-missing` }].map((other) => ({
+    file: other,
+    fingerprints,
+  }));
+  expect(await findSharedTraces(open(), file, otherFiles)).toEqual([[trace], []]);
+});
+
 test('an expiring file keeps only shared traces, and its Merkle tree and new expiry survive a purge', async () => {
   const file = await write([refund, sameId, unrelated]);
   const neighbors = [
     await write([charge]),
     await write([createSpan({ ...trace, tenant: 'dev' })]),
-    await write([unrelated]),
-  ];
+    await write([unrelated, charge]),
+  ].map((neighbor) => ({ file: neighbor, fingerprints: null }));
   const shared = await findSharedTraces(open(), file, neighbors);
   expect(shared).toEqual([[trace], [], [otherTrace]]);
 

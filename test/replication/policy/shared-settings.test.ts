@@ -270,19 +270,16 @@ describe('archive', () => {
     });
   });
 
-  test('a shorter trace window is pending, and the status does not reveal the rules of tenants', async () => {
+  test('the status does not reveal the rules of tenants', async () => {
     const { withSettings } = createArchive();
     const { nodes, restart } = await setUp(withSettings(400));
     const keep = [
       { service: '*', days: 400 },
       { service: 'merger', days: 1, tenant: 'acme' },
     ];
-    await restart(nodes[0], withSettings(400, { keep, traceWindowMs: 1_000 }));
+    await restart(nodes[0], withSettings(400, { keep }));
     const disagreements = listDisagreements(nodes[1]);
-    expect(disagreements).toMatchObject([
-      { setting: 'archive-keep', inForce: '*=400d' },
-      { setting: 'archive-trace-window', inForce: '5min' },
-    ]);
+    expect(disagreements).toMatchObject([{ setting: 'archive-keep', inForce: '*=400d' }]);
     expect(JSON.stringify(disagreements)).not.toMatch(/merger|acme/);
   });
 });

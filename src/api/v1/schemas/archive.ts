@@ -27,7 +27,6 @@ const archiveSettings = object({
     ),
     'The rules of `--archive-keep`, except those for tenants that the client cannot read. If none is set, all traces are kept forever.',
   ],
-  traceWindowMs: [number.optional(), 'The value of `--archive-trace-window`, in milliseconds, if it is set.'],
   proofs: [boolean.optional(), 'Whether new files get a Merkle tree.'],
 });
 
