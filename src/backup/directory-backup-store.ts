@@ -1,13 +1,19 @@
 /** A directory that holds a backup. A file gets its name only once it is complete and synced. */
 import assert from 'node:assert';
 import { createReadStream } from 'node:fs';
-import { chmod, chown, mkdir, opendir, readFile, rm, stat } from 'node:fs/promises';
+import { chmod, chown, mkdir, opendir, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { toError } from '../common/errors.ts';
 import { KiB, MiB } from '../common/units.ts';
-import { createPrivateDirectory, privateDirectoryMode } from '../platform/real/private-files.ts';
+import {
+  createPrivateDirectory,
+  isPublicDirectory,
+  makeEntryPrivate,
+  privateDirectoryMode,
+} from '../platform/real/private-files.ts';
 import { syncDirectory } from '../platform/real/slot-file.ts';
 import { ignoreNotFound, toDiskError } from '../platform/real/system-error.ts';
+import { parseBackupFileName } from '../recovery/backup-file.ts';
 import { BackupError } from './backup-error.ts';
 import { type BackupStore, forEachConcurrently, MissingObjectError } from './backup-store.ts';
 import { DirectoryLock } from './directory-lock.ts';
@@ -17,6 +23,7 @@ export class DirectoryBackupStore implements BackupStore {
   readonly location: string;
   readonly layout = 'directory';
   #heldLock: DirectoryLock | null = null;
+  #hasCheckedModes = false;
 
   constructor(directory: string) {
     this.location = directory;
@@ -62,6 +69,7 @@ export class DirectoryBackupStore implements BackupStore {
     try {
       await createPrivateDirectory(this.location);
       this.#heldLock = new DirectoryLock(this.location);
+      if (!this.#hasCheckedModes) await this.#makeExistingFilesPrivate();
       return await body();
     } catch (error) {
       throw error instanceof Error && 'syscall' in error ? toDiskError(error, this.location, '--to') : error;
@@ -69,6 +77,16 @@ export class DirectoryBackupStore implements BackupStore {
       this.#heldLock?.release();
       this.#heldLock = null;
     }
+  }
+
+  /** The directory may have become public, or hold files that were copied into it. Unrelated files keep their modes. */
+  async #makeExistingFilesPrivate(): Promise<void> {
+    const stats = await stat(this.location);
+    if (isPublicDirectory(stats))
+      for (const name of await readdir(this.location))
+        if (parseBackupFileName(name) !== null || `${name}/` === metadataPrefix)
+          await makeEntryPrivate(join(this.location, name), stats);
+    this.#hasCheckedModes = true;
   }
 
   async checkWritable(): Promise<void> {
@@ -90,10 +108,12 @@ export class DirectoryBackupStore implements BackupStore {
     const metadataPath = join(this.location, metadataPrefix);
     // It gets the mode and the owner of the backup itself, so that whoever could read or write that still can.
     if (isMetadata && (await mkdir(metadataPath, { recursive: true, mode: privateDirectoryMode })) !== undefined) {
-      const { mode, uid, gid } = await stat(this.location);
+      const stats = await stat(this.location);
+      const { mode, uid, gid } = stats;
       // Some network file systems support neither call.
       await chmod(metadataPath, mode).catch(() => undefined);
       if (process.geteuid?.() === 0) await chown(metadataPath, uid, gid).catch(() => undefined);
+      await makeEntryPrivate(metadataPath, stats);
     }
     await this.#lock.writeFile([bytes], async () => key);
     if (isMetadata) await syncDirectory(metadataPath);

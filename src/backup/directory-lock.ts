@@ -8,7 +8,7 @@ import { closeSync, fstatSync, futimes, openSync, readdirSync, rmSync, statSync 
 import { open, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { MiB } from '../common/units.ts';
-import { chooseFileMode } from '../platform/real/private-files.ts';
+import { chooseFileMode, makeEntryPrivate } from '../platform/real/private-files.ts';
 import { syncDirectory } from '../platform/real/slot-file.ts';
 import { BackupError } from './backup-error.ts';
 
@@ -79,6 +79,7 @@ export class DirectoryLock {
       }
       const name = await chooseName(path);
       if (name === null) return;
+      await makeEntryPrivate(path, statSync(this.#directory));
       await rename(path, join(this.#directory, name));
       await syncDirectory(this.#directory);
     } catch (error) {

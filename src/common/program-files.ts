@@ -2,6 +2,8 @@
  * Locates the program's own files. In a checkout they are next to the sources. In a package, packaging/build.ts has put
  * them all into lib/ with the bundled code.
  */
+import { quoteForShell } from './shell-words.ts';
+
 const isBuilt = !import.meta.url.endsWith('.ts');
 const resolveFile = (sourcePath: string, builtPath: string): URL =>
   new URL(isBuilt ? builtPath : sourcePath, import.meta.url);
@@ -34,3 +36,6 @@ export function getManualPagePath(name: string): string {
   const page = `docs/${name}.md`;
   return isBuilt ? decodeURIComponent(new URL(`../${page}`, import.meta.url).pathname) : page;
 }
+
+/** `programName` as the start of a command to copy. */
+export const programCommand = programName === 'npx quorate' ? programName : quoteForShell(programName);

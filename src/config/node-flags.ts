@@ -198,7 +198,9 @@ const redactionSettings = {
     ),
     requires: 'redact-hash',
   },
-  'redact-cards': createBooleanSetting('Masks payment card numbers in all strings before spans are stored.'),
+  'redact-cards': createBooleanSetting(
+    'Masks payment card numbers in all strings and numeric values before spans are stored.',
+  ),
   'redact-prompts': createBooleanSetting(
     'Removes all text from GenAI spans and from all log records before they are stored, including error messages and custom attributes. Numeric values are kept, as are the names of models, agents, tools, users and conversations. See redaction.md.',
   ),

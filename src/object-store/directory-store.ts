@@ -4,7 +4,7 @@
  */
 import { mkdir, open, readdir, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { createPrivateDirectory } from '../platform/real/private-files.ts';
+import { createPrivateDirectory, makeEntryPrivate } from '../platform/real/private-files.ts';
 import { syncDirectory } from '../platform/real/slot-file.ts';
 import { toDiskError, ignoreNotFound } from '../platform/real/system-error.ts';
 import { TempFileTracker } from './temp-files.ts';
@@ -15,7 +15,7 @@ export const tempDirectoryName = 'unfinished';
 
 export class DirectoryStore implements ObjectStore {
   readonly name: string;
-  /** Other programs read an archive, so the mode of its root directory alone decides who has access. */
+  /** Other programs read an archive, so its root directory and the directories in that decide who has access. */
   readonly tempFileMode = 0o666;
   readonly #tempDirectory: string;
   readonly #tempFiles: TempFileTracker;
@@ -29,7 +29,7 @@ export class DirectoryStore implements ObjectStore {
   async createTempPath(): Promise<string> {
     return this.#withDiskErrors(async () => {
       await createPrivateDirectory(this.name);
-      await mkdir(this.#tempDirectory, { recursive: true });
+      await this.#createDirectory(tempDirectoryName);
       return this.#tempFiles.createPath();
     });
   }
@@ -45,7 +45,7 @@ export class DirectoryStore implements ObjectStore {
   async putFile(key: string, { path }: Pick<LocalFile, 'path'>): Promise<void> {
     const targetPath = join(this.name, key);
     await this.#withDiskErrors(async () => {
-      await mkdir(dirname(targetPath), { recursive: true });
+      await this.#createDirectory(dirname(key));
       await rename(path, targetPath);
       this.#tempFiles.untrack(path);
       // Sync all parent directories, because they may be new too.
@@ -102,6 +102,13 @@ export class DirectoryStore implements ObjectStore {
 
   async remove(key: string): Promise<void> {
     await this.#withDiskErrors(async () => rm(join(this.name, key), { force: true }));
+  }
+
+  /** In a public root, the topmost directory keeps other users from all files below it, including older ones. */
+  async #createDirectory(prefix: string): Promise<void> {
+    await mkdir(join(this.name, prefix), { recursive: true });
+    const [topmost = '.'] = prefix.split('/');
+    if (topmost !== '.') await makeEntryPrivate(join(this.name, topmost), await stat(this.name));
   }
 
   async #withDiskErrors<Result>(operation: () => Promise<Result>): Promise<Result> {

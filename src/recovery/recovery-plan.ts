@@ -3,6 +3,7 @@
  * possible data loss, and any reason to reject the recovery. It does no I/O, and compares logs as an election does
  * (rule A2 in docs/protocol.md).
  */
+import { quoteForShell } from '../common/shell-words.ts';
 import { pluralize } from '../common/format.ts';
 import { listVoters, getVoterSets } from '../raft/configuration.ts';
 import { RaftLog } from '../raft/log.ts';
@@ -148,7 +149,7 @@ function describeLosses(sources: readonly RecoverySource[], chosenSource: Recove
     if (source !== chosenSource && source.localBlockCount > 0)
       losses.push(
         `${getNodeName(source)} acknowledged ${pluralize(source.localBlockCount, 'block')} in ap mode that may exist only on its disk: after the recovery, ` +
-          `send the spans with \`quorate export --data ${source.directory}\``,
+          `send the spans with \`quorate export --data ${quoteForShell(source.directory)}\``,
       );
     if (source !== chosenSource && !RaftLog.isUpToDate(end, source.end))
       losses.push(

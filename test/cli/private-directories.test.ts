@@ -1,5 +1,5 @@
-/** With the usual umask, other users cannot read the spans in a new data, backup or archive directory. */
-import { chmodSync, chownSync, mkdirSync, readdirSync, statSync } from 'node:fs';
+/** With the usual umask, other users cannot read the spans in a data, backup or archive directory. */
+import { chmodSync, chownSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { isTempFile } from '../../src/object-store/temp-files.ts';
@@ -57,12 +57,45 @@ describe.skipIf(process.platform === 'win32')('with the umask 022', () => {
   });
 
   test.for([
-    ['755', '644'],
-    ['750', '640'],
-  ] as const)('an existing backup directory keeps its mode %s, and its files get %s', async ([mode, fileMode]) => {
+    ['755', '600', '700'],
+    ['777', '600', '700'],
+    ['775', '640', '770'],
+    ['750', '640', '750'],
+  ] as const)('an existing backup directory keeps its mode %s, and its files get %s', async ([mode, ...modes]) => {
     const backup = createDirectory(Number.parseInt(mode, 8));
     await run(['backup', '--url', node.url, '--to', backup]);
-    expect([readMode(backup), ...listModes(backup)]).toEqual([mode, fileMode, mode]);
+    expect([readMode(backup), ...listModes(backup)]).toEqual([mode, ...modes]);
+  });
+
+  test('the next run closes the files of a backup that every user can read, but no unrelated file', async () => {
+    const backup = createDirectory(0o755);
+    await run(['backup', '--url', node.url, '--to', backup]);
+    writeFileSync(join(backup, 'notes.txt'), '');
+    const logName = readdirSync(backup).find((name) => name.endsWith('.log')) ?? 'missing';
+    chmodSync(join(backup, logName), 0o644);
+    await run(['backup', '--url', node.url, '--to', backup]);
+    expect([readMode(backup, logName), readMode(backup, 'notes.txt')]).toEqual(['600', '644']);
+  });
+
+  describe.runIf(process.geteuid?.() === 0)('root leaves the files to the owner of the directory', () => {
+    const listOwners = (directory: string): number[] => [
+      ...new Set(
+        readdirSync(directory, { recursive: true, encoding: 'utf8' }).map(
+          (name) => statSync(join(directory, name)).uid,
+        ),
+      ),
+    ];
+
+    test('in a public backup, and after restore and reindex', async () => {
+      const [backup, data] = [createDirectory(0o755), createDirectory(0o700)];
+      for (const directory of [backup, data]) chownSync(directory, 65_532, 65_532);
+      await run(['backup', '--url', node.url, '--to', backup]);
+      expect(listOwners(backup)).toEqual([65_532]);
+      for (const args of [['restore', '--from', backup], ['reindex']]) {
+        await run([...args, '--data', data]);
+        expect(listOwners(data), args[0]).toEqual([65_532]);
+      }
+    });
   });
 
   test.runIf(process.geteuid?.() === 0)("root's backup stays readable for the owner of the directory", async () => {
@@ -80,12 +113,15 @@ describe.skipIf(process.platform === 'win32')('with the umask 022', () => {
     expect([readMode(dataDir), readMode(dataDir, 'log')]).toEqual(['775', '750']);
   });
 
-  test('a new archive is private, and an existing one stays readable', async () => {
-    const [created, existing] = [join(createTestDirectory('modes'), 'archive'), createDirectory(0o755)];
-    for (const location of [created, existing]) await run(['archive', 'write', '--url', node.url, '--to', location]);
-    const files = readdirSync(existing, { recursive: true, encoding: 'utf8' });
-    expect([readMode(created), readMode(existing)]).toEqual(['700', '755']);
-    expect(readMode(existing, files.find((name) => name.endsWith('.parquet')) ?? '')).toBe('644');
+  test('a new archive is private, and so are the spans in an existing one, unless a group shares it', async () => {
+    const created = join(createTestDirectory('modes'), 'archive');
+    const locations = [created, createDirectory(0o755), createDirectory(0o750)];
+    for (const location of locations) await run(['archive', 'write', '--url', node.url, '--to', location]);
+    expect(locations.map((location) => [readMode(location), readMode(location, 'spans')])).toEqual([
+      ['700', '755'],
+      ['755', '700'],
+      ['750', '755'],
+    ]);
   });
 
   test('an archive file is private while it waits for its upload', async () => {

@@ -226,6 +226,13 @@ describe('system error messages', () => {
     expect(toDiskError(createSystemError(code), 'DIR')).toMatchObject({ code: expected, message });
   });
 
+  it.each([
+    ['EACCES', `EACCES: permission denied, open '${import.meta.filename}'`],
+    ['LEVEL_IO_ERROR', `IO error: ${import.meta.filename}: Permission denied`],
+  ])('names the file that %s could not open', (code, message) => {
+    expect(toDiskError(createSystemError(code, message), import.meta.dirname).message).toContain(import.meta.filename);
+  });
+
   it('finds the errno in the message of a nested LevelDB error', () => {
     const level = createSystemError('LEVEL_IO_ERROR', 'IO error: DIR/000003.log: No space left on device');
     const outer = Object.assign(new Error('Database failed to open', { cause: level }), {

@@ -70,6 +70,9 @@ test('the recovered node serves every acknowledged span, admits two new nodes, a
     code: 1,
     err: expect.stringContaining('cannot check that n1 is stopped'),
   });
+  const unusualPath = `${n1.data} $(id)`;
+  cpSync(n1.data, unusualPath, { recursive: true });
+  expect((await run('recover', '--data', unusualPath, '--cluster', members)).out).toContain(`--data '${unusualPath}' `);
   const dryRun = await run('recover', '--data', n1.data, '--cluster', members);
   expect(dryRun.err).toBe('');
   expect(dryRun.out).toMatch(/^n1 .*\n\nvoters: n1, n2 \(not provided\), n3 \(not provided\)\nlongest log: n1, /m);

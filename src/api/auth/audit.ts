@@ -1,7 +1,8 @@
 /**
  * The audit log. It has one line for each request that reads spans or changes the cluster, for each rejected request,
  * for the start of each stream, and for each sign-in and sign-out. Exports appear only if they are rejected. Headers,
- * full URLs and bodies are never logged, because they can contain tokens.
+ * full URLs and bodies are never logged, because they can contain tokens. Neither are the values that a client
+ * searches for, because they can identify a person whose traces are later deleted.
  */
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { errorCodes, QuorateError } from '../../common/errors.ts';
@@ -16,6 +17,7 @@ import { getTraceLogFields } from '../self-traces/request-span.ts';
 import { listTagParameters } from '../tempo/parameters.ts';
 import { isReadOnlyRequest, type Principal } from './authorizer.ts';
 import { ClientDenialError } from './client-denial.ts';
+import { maskedValue, maskQuery } from './query-mask.ts';
 import type { User } from './users.ts';
 import { switchingProtocolsStatus } from '../http/web-sockets.ts';
 
@@ -125,7 +127,7 @@ export class AuditLog {
   logGrpcRead(record: AuditRecord): void {
     const parameters = Object.entries(record.asked ?? {})
       .filter(([, value]) => value !== '')
-      .map(([name, value]): [string, string] => [name, value.slice(0, maxValueLength)]);
+      .map(([name, value]): [string, string] => [name, formatParameter(name, value)]);
     this.#logger.info({ audit: 'read', ...record, asked: Object.fromEntries(parameters) }, 'read request');
   }
 
@@ -176,21 +178,30 @@ export const describeClient = ({ name, issuer, tenants }: Principal): AuditedCli
   ...(tenants !== undefined && { tenants: [...tenants] }),
 });
 
+const withQueryPrefix = (names: string): string[] => names.split(' ').flatMap((name) => [name, `query.${name}`]);
+
+/** Parameters that hold conditions. */
+const queryParameters = [
+  ...'q query against tags tag annotationQuery filter'.split(' '),
+  ...withQueryPrefix('attributes'),
+];
+/** Parameters that hold one value to search for. A span name can contain an ID. */
+const valueParameters = [
+  ...'text prefix conversation operation spanName'.split(' '),
+  ...withQueryPrefix('operationName operation_name'),
+];
 /** Allowlist of the parameters that identify what is read or changed. Any other parameter could contain a token. */
 const auditedParameters = [
-  ...'service key q query against text prefix at from to last otherTraceId spanId conversation'.split(' '),
+  ...queryParameters,
+  ...valueParameters,
+  ...'service key at from to last otherTraceId spanId'.split(' '),
   ...'by columns column measure range timeZone attribute model slow failed over upTo'.split(' '),
   ...'id replaces mode force ticket'.split(' '),
   // Parameters of the Jaeger, Zipkin and Tempo APIs. `*` is the rest of a path that names a service or an attribute.
-  ...'operation tags tag traceID traceIds spanName remoteServiceName annotationQuery *'.split(' '),
-  ...'minDuration maxDuration filter spanKind start end since endTs lookback'.split(' '),
-  ...[
-    'serviceName service_name operationName operation_name attributes',
-    'durationMin duration_min durationMax duration_max',
-    'startTimeMin start_time_min startTimeMax start_time_max',
-  ]
-    .flatMap((names) => names.split(' '))
-    .flatMap((name) => [name, `query.${name}`]),
+  ...'traceID traceIds remoteServiceName *'.split(' '),
+  ...'minDuration maxDuration spanKind start end since endTs lookback'.split(' '),
+  ...withQueryPrefix('serviceName service_name durationMin duration_min durationMax duration_max'),
+  ...withQueryPrefix('startTimeMin start_time_min startTimeMax start_time_max'),
 ];
 /**
  * Never log the condition of a deletion, under any parameter name: it can identify the person whose data is being
@@ -198,6 +209,12 @@ const auditedParameters = [
  */
 const auditedDeletionParameters = ['ticket', 'from', 'to'];
 const maxValueLength = 1_000;
+
+function formatParameter(name: string, value: string): string {
+  if (valueParameters.includes(name)) return value === '' ? '' : maskedValue;
+  const text = value.slice(0, maxValueLength);
+  return queryParameters.includes(name) ? maskQuery(text) : text;
+}
 
 /** The MCP server is also mounted under Tempo's prefix. */
 const isMcpRoute = ({ url }: FastifyRequest['routeOptions']): boolean => url?.endsWith('/mcp') === true;
@@ -219,20 +236,12 @@ function getBodyParameters({ routeOptions }: FastifyRequest, body: unknown): obj
   return routeOptions.config.declaration?.body === undefined ? null : body;
 }
 
-/**
- * In Tempo's oldest form of search, every unreserved parameter is a condition. One that is named like a credential may
- * have been meant as one, so its value is masked.
- */
+/** In Tempo's oldest form of search, every unreserved parameter is a condition. */
 function describeTagParameters({ routeOptions, query }: FastifyRequest): { readonly tags?: string } {
   if (routeOptions.url !== '/tempo/api/search') return {};
-  const parameters = query as RawParameters;
-  const conditions = listTagParameters(parameters).map(
-    (name) => `${name}=${credentialPattern.test(name) ? '***' : String(parameters[name])}`,
-  );
+  const conditions = listTagParameters(query as RawParameters).map((name) => `${name}=${maskedValue}`);
   return conditions.length === 0 ? {} : { tags: conditions.join(' ').slice(0, maxValueLength) };
 }
-
-const credentialPattern = /^[\w-]*(?:token|secret|password|auth|authorization|bearer|jwt|key)$/i;
 
 export function describeRequest(request: FastifyRequest, body: unknown = request.body): AuditedRequest {
   const { method, routeOptions, params, query, socket } = request;
@@ -245,7 +254,7 @@ export function describeRequest(request: FastifyRequest, body: unknown = request
     routeOptions.url?.startsWith('/api/v1/deletions') === true ? auditedDeletionParameters : auditedParameters;
   const parameters = Object.entries(otherParameters)
     .filter(([name, value]) => allowedNames.includes(name) && [value].flat().every((item) => typeof item !== 'object'))
-    .map(([name, value]): [string, string] => [name, String(value).slice(0, maxValueLength)]);
+    .map(([name, value]): [string, string] => [name, formatParameter(name, String(value))]);
   return {
     address: socket.remoteAddress,
     request: `${method} ${routeOptions.url}`,

@@ -4,6 +4,7 @@ import { JetStreamApiCodes, JetStreamApiError, type JetStreamManager } from '@na
 import { type Authenticator, AuthorizationError, connect, type NatsConnection } from 'nats';
 import { toError } from '../../common/errors.ts';
 import type { Logger } from '../../common/logger.ts';
+import { quoteForShell } from '../../common/shell-words.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { decodeTextFile } from '../../platform/text-file.ts';
 import { Sleeper } from '../../platform/timers.ts';
@@ -118,7 +119,7 @@ export async function findStream(manager: JetStreamManager, subject: string): Pr
   } catch (error) {
     if (!(error instanceof JetStreamApiError) || error.code !== JetStreamApiCodes.StreamNotFound) throw error;
     throw new Error(
-      `no stream captures subject ${subject}: create one, for example with \`nats stream add --subjects ${subject}\``,
+      `no stream captures subject ${subject}: create one, for example with \`nats stream add --subjects ${quoteForShell(subject)}\``,
       { cause: error },
     );
   }

@@ -7,6 +7,7 @@
  * Invariant: a cluster never deletes the consumer of another running cluster.
  */
 import { type ConsumerConfig, type ConsumerInfo, JetStreamApiError, type JetStreamManager } from '@nats-io/jetstream';
+import { quoteForShell } from '../../common/shell-words.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { Sleeper } from '../../platform/timers.ts';
 import type { EventFeed } from '../../service/events.ts';
@@ -74,7 +75,7 @@ export async function ensureConsumer(
       .map(({ name }) => name);
     throw new Error(
       `stream ${stream} is a work queue that already has a consumer (${names.join(', ')}). If it belongs to a running cluster, use a different stream with --nats-ingest. ` +
-        `If nothing uses that consumer, delete it: nats consumer rm ${stream} ${names[0] ?? 'NAME'}`,
+        `If nothing uses that consumer, delete it: nats consumer rm ${quoteForShell(stream)} ${quoteForShell(names[0] ?? 'NAME')}`,
       { cause: error },
     );
   });

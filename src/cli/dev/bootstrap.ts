@@ -10,6 +10,7 @@ import { getCACertificates, setDefaultCACertificates } from 'node:tls';
 import yargs from 'yargs';
 import { createCertificates } from '../commands/auth/certificates-create.ts';
 import { CommandError } from '../command.ts';
+import { quoteForShell } from '../../common/shell-words.ts';
 import { modes } from '../../raft/types.ts';
 import { LocalCells, listCellPorts } from './cells.ts';
 import { runContainers } from './containers.ts';
@@ -155,7 +156,7 @@ async function main(): Promise<void> {
   const dataDir = resolve(flags.data);
   const layout = await resolveClusterLayout(dataDir, nodeCount, basePort);
   const certificateDir = flags.tls === true ? await createNodeCertificates(layout.ids, dataDir) : null;
-  const accessFlags = certificateDir === null ? '' : ` --ca-file ${join(certificateDir, 'ca.crt')}`;
+  const accessFlags = certificateDir === null ? '' : ` --ca-file ${quoteForShell(join(certificateDir, 'ca.crt'))}`;
   return runNodes({
     ...layout,
     environment: (id) => ({

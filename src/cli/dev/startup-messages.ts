@@ -4,7 +4,8 @@
  */
 import { join } from 'node:path';
 import { formatTable } from '../output/table.ts';
-import { getManualPagePath, programName } from '../../common/program-files.ts';
+import { getManualPagePath, programCommand } from '../../common/program-files.ts';
+import { quoteForShell } from '../../common/shell-words.ts';
 import type { LocalCluster } from './local-cluster.ts';
 import type { LocalMembers } from './local-members.ts';
 import type { LocalNode } from './local-node.ts';
@@ -50,14 +51,14 @@ export async function getKillLeaderCommand(cluster: LocalCluster): Promise<strin
 export async function formatQuickStart(cluster: LocalCluster, accessFlags = ''): Promise<string> {
   const [firstNode] = cluster.nodes;
   const http = firstNode?.http;
-  const urlFlag = http === 'http://localhost:4318' ? '' : ` --url ${http}`;
+  const urlFlag = http === 'http://localhost:4318' ? '' : ` --url ${quoteForShell(http ?? '')}`;
   const killCommand = await getKillLeaderCommand(cluster);
   const lines = [
     ['Web UI', `${http}/`],
-    ['Send', `export OTEL_EXPORTER_OTLP_ENDPOINT=${http}`],
+    ['Send', `export OTEL_EXPORTER_OTLP_ENDPOINT=${quoteForShell(http ?? '')}`],
     ['', `export OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf   # gRPC is at ${firstNode?.grpc}`],
     ['', 'export OTEL_METRICS_EXPORTER=none'],
-    ['Find', `${programName} trace search${urlFlag}${accessFlags}`],
+    ['Find', `${programCommand} trace search${urlFlag}${accessFlags}`],
     ...(killCommand === null
       ? []
       : [['Break it', `${killCommand}   # kills the leader; no acknowledged span is lost`]]),
@@ -72,8 +73,8 @@ export function formatTrustInstructions(certificateDir: string | null, { nodes }
   return `
 
 Clients must trust ${caPath}, for example:
-  export OTEL_EXPORTER_OTLP_CERTIFICATE=${caPath}
-  ${programName} cluster status --ca-file ${caPath} --url ${nodes[0]?.http}`;
+  export OTEL_EXPORTER_OTLP_CERTIFICATE=${quoteForShell(caPath)}
+  ${programCommand} cluster status --ca-file ${quoteForShell(caPath)} --url ${nodes[0]?.http}`;
 }
 
 /**
@@ -90,7 +91,7 @@ export function formatLostQuorumInstructions(
 
 - If you still have the missing directories, press Ctrl-C, restore them, and run this command again.
 - If they are permanently lost, press Ctrl-C and recover from the remaining data (${getManualPagePath('backup')}):
-  ${programName} recover --data ${nodes.map(({ data }) => data).join(',')} --cluster ${addresses}
+  ${programCommand} recover --data ${quoteForShell(nodes.map(({ data }) => data).join(','))} --cluster ${quoteForShell(addresses)}
 - In the meantime, you can still read traces:
-  ${programName} trace get TRACE_ID --consistency stale --url ${nodes[0]?.http}`;
+  ${programCommand} trace get TRACE_ID --consistency stale --url ${nodes[0]?.http}`;
 }

@@ -6,7 +6,7 @@ import type { GrantedRole } from '../../config/client-roles.ts';
 import { CommandError } from '../command.ts';
 import { createCertificates } from '../commands/auth/certificates-create.ts';
 import { createToken } from '../commands/auth/token-create.ts';
-import { quoteForShell } from '../output/shell-words.ts';
+import { quoteForShell } from '../../common/shell-words.ts';
 import type { Deployment, Environment } from './deployment.ts';
 import { startScript } from './start-script.ts';
 

@@ -1,10 +1,11 @@
 /**
- * Finds likely payment card numbers in text and masks their digits.
+ * Finds likely payment card numbers in text and in numeric values, and masks their digits.
  *
  * A card number has 13 to 19 digits, starts with 2 to 9, and passes the Luhn check. It is either contiguous or written
  * in groups of at least three digits, separated by a space or a dash. Unix timestamps in ms, us or ns start with 1, so
  * they never match. One in ten other numbers of this length is a false positive.
  */
+import { makeTag, wireTypes } from '../wire.ts';
 
 const minDigits = 13;
 const maxDigits = 19;
@@ -40,6 +41,51 @@ export function mayContainCardNumber(bytes: Uint8Array, start: number, end: numb
 /** Whether the byte is a digit, or a separator between two digits. */
 const isInDigitRun = (bytes: Uint8Array, offset: number): boolean =>
   isDigit(bytes[offset]) || (isSeparator(bytes[offset]) && isDigit(bytes[offset - 1]) && isDigit(bytes[offset + 1]));
+
+/** The tags of `AnyValue.int_value` and `AnyValue.double_value`. */
+const integerTag = makeTag(3, wireTypes.varint);
+const doubleTag = makeTag(4, wireTypes.fixed64);
+/** A varint of 13 digits has at least six bytes, and a non-negative one at most nine. */
+const varintBytes = { min: 6, max: 9 };
+const doubleBytes = 8;
+
+/** A prefilter like `mayContainCardNumber`: true if bytes[start, end) may encode a numeric value with a card number. */
+export function mayContainNumericCard(bytes: Uint8Array, start: number, end: number): boolean {
+  for (let offset = start; offset < end - varintBytes.min; offset += 1) {
+    const byte = bytes[offset] as number;
+    if ((byte === integerTag || byte === doubleTag) && readNumericCard(byte, bytes, offset + 1, end) !== null)
+      return true;
+  }
+  return false;
+}
+
+/** Returns the digits of the `AnyValue` field with this tag, whose value begins at `start`, if it is a card number. */
+export function readNumericCard(tag: number, bytes: Uint8Array, start: number, end: number): Uint8Array | null {
+  const value =
+    tag === integerTag
+      ? readLargeInteger(bytes, start, end)
+      : tag === doubleTag
+        ? readLargeDouble(bytes, start, end)
+        : null;
+  if (value === null) return null;
+  const digits = Buffer.from(String(value));
+  return findCardEnd(digits, 0, digits.length) === null ? null : digits;
+}
+
+function readLargeInteger(bytes: Uint8Array, start: number, end: number): bigint | null {
+  let last = start;
+  while (last < end && last - start < varintBytes.max && (bytes[last] as number) >= 0x80) last += 1;
+  const length = last - start + 1;
+  if (last === end || length < varintBytes.min || length > varintBytes.max) return null;
+  return bytes.subarray(start, last + 1).reduceRight((value, byte) => (value << 7n) | BigInt(byte & 0x7f), 0n);
+}
+
+function readLargeDouble(bytes: Uint8Array, start: number, end: number): number | null {
+  // The last byte has the sign and the high bits of the exponent: 0x42 and 0x43 cover 2^33 to 2^65.
+  if (start + doubleBytes > end || (bytes[start + doubleBytes - 1] as number) >> 1 !== 0x42 >> 1) return null;
+  const value = new DataView(bytes.buffer, bytes.byteOffset + start, doubleBytes).getFloat64(0, true);
+  return Number.isSafeInteger(value) ? value : null;
+}
 
 const digitGroupsPattern = /(?<!\d)\d{3,}(?:[ -]\d{3,})*(?!\d)/g;
 

@@ -9,7 +9,7 @@
 import { KiB } from '../../common/units.ts';
 import { AttributeNames } from '../attribute-names.ts';
 import { statusCode } from '../constants.ts';
-import { mayContainCardNumber, maskCardNumbers } from './card-numbers.ts';
+import { mayContainCardNumber, mayContainNumericCard, maskCardNumbers, readNumericCard } from './card-numbers.ts';
 import {
   bodyKey,
   isRecordScope,
@@ -21,7 +21,7 @@ import { readFields, readFieldValues, decodeLatin1 } from '../encoded-fields.ts'
 import { isGenAiScope } from './genai-detection.ts';
 import { GenAiFilter, redactedName, type Replacement } from './genai-filter.ts';
 import { computeRedactionHash, type RedactionRules, hashDigits } from './redaction-rules.ts';
-import { keyValue, type MessageSchema, resourceSpans, scopeSpans, span as spanSchema } from '../schema.ts';
+import { anyValue, keyValue, type MessageSchema, resourceSpans, scopeSpans, span as spanSchema } from '../schema.ts';
 import { attributesTag, eventAttributesTag, eventsTag, nameTag, statusTag } from '../span-tags.ts';
 import { SpanFields } from '../span-fields.ts';
 import { statusMessageTag } from '../span-tags.ts';
@@ -288,7 +288,8 @@ export class Redactor {
 
   /** Returns the redacted message, or null if nothing changes. */
   #redactMessage(schema: MessageSchema, bytes: Uint8Array, { start, end, path }: FieldRange): Uint8Array | null {
-    const mayHaveCards = this.#shouldMaskCards && mayContainCardNumber(bytes, start, end);
+    const mayHaveCards =
+      this.#shouldMaskCards && (mayContainCardNumber(bytes, start, end) || mayContainNumericCard(bytes, start, end));
     if (!mayHaveCards && this.#namesToRemove.isEmpty && this.#namesToHash.isEmpty) return null;
     const fieldTable = this.#getFieldTable(schema);
     const reader = new WireReader(bytes, start, end);
@@ -299,6 +300,7 @@ export class Redactor {
       const tag = reader.readTag();
       const field = fieldTable[tag >>> 3];
       let replacement: Replacement;
+      let replacementField = tag >>> 3;
       if (field === undefined) {
         // The structure of an unknown field is opaque, so drop it if it may contain a card number.
         reader.skip(tag);
@@ -312,10 +314,16 @@ export class Redactor {
         else if (field.redactedTags !== null && !this.#isInRecord && length > 0)
           replacement = this.#redactTagField(field.redactedTags, bytes.subarray(range.start, range.end));
         else if (field.isText && mayHaveCards) replacement = this.#maskCards(bytes.subarray(range.start, range.end));
-      } else reader.skip(tag);
+      } else {
+        const digits = mayHaveCards && schema === anyValue ? readNumericCard(tag, bytes, reader.offset, end) : null;
+        reader.skip(tag);
+        // A number has no masked form, so it becomes a string.
+        if (digits !== null) replacement = this.#maskCards(digits);
+        replacementField = valueFields.text;
+      }
       if (replacement === undefined) continue;
       chunks.push(bytes.subarray(copyStart, fieldOffset));
-      if (replacement !== null) chunks.push(encodeBytesField(tag >>> 3, replacement));
+      if (replacement !== null) chunks.push(encodeBytesField(replacementField, replacement));
       copyStart = reader.offset;
     }
     return copyStart === start ? null : Buffer.concat([...chunks, bytes.subarray(copyStart, end)]);

@@ -1,4 +1,5 @@
 /** Converts Node.js and LevelDB errors into `DiskError`s with actionable messages. */
+import { lstatSync } from 'node:fs';
 import { DiskError, type DiskErrorCode } from '../disk-error.ts';
 
 /**
@@ -17,11 +18,15 @@ export function toDiskError(error: unknown, path: string, flag = '--data'): Disk
       );
     case 'EACCES':
     case 'EPERM':
-    case 'EROFS':
+    case 'EROFS': {
+      const file = code === 'EROFS' ? null : findInaccessibleFile(message, path);
       return create(
         'permission',
-        `no permission to write to ${path}: grant this user write access, or choose another ${flag}`,
+        file === null
+          ? `no permission to write to ${path}: grant this user write access, or choose another ${flag}`
+          : `no permission to open ${file}: make this user the owner of everything in ${path}`,
       );
+    }
     case 'ENOTDIR':
       return create(
         'not-a-directory',
@@ -49,6 +54,17 @@ export function toDiskError(error: unknown, path: string, flag = '--data'): Disk
       );
     default:
       return create('io', `I/O error on ${path} (${message}): check the disk and try again, or use an empty ${flag}`);
+  }
+}
+
+/** Returns the file below `directory` that an error of Node.js or LevelDB names, unless it was about to be created. */
+function findInaccessibleFile(message: string, directory: string): string | null {
+  const [file] = new RegExp(`${RegExp.escape(directory)}/[^':]+`).exec(message) ?? [];
+  if (file === undefined) return null;
+  try {
+    return lstatSync(file, { throwIfNoEntry: false }) === undefined ? null : file;
+  } catch {
+    return file;
   }
 }
 

@@ -98,13 +98,13 @@ test('logs span reads, but not exports or cluster status requests', async () => 
   expect(lines).toEqual([
     { ...read, request: 'GET /api/v1/traces/:traceId', asked: { traceId } },
     { ...read, request: 'GET /api/v1/traces/:traceId', asked: { traceId: 'ab'.repeat(16) }, status: 404 },
-    { ...read, request: 'GET /api/v1/traces', asked: { q: 'user.id=4711' } },
+    { ...read, request: 'GET /api/v1/traces', asked: { q: 'user.id=***' } },
     { ...read, request: 'GET /api/v1/attributes/:key/values', asked: { key: 'user.id' } },
   ]);
 });
 
 test.each([
-  ['/tempo/api/search?user.id=4711&limit=5&access_token=secret-of-ada', { tags: 'user.id=4711 access_token=***' }],
+  ['/tempo/api/search?user.id=4711&limit=5&access_token=secret-of-ada', { tags: 'user.id=*** access_token=***' }],
   ['/tempo/api/search?minDuration=1s&start=1&end=2', { minDuration: '1s', start: '1', end: '2' }],
   ['/jaeger/api/traces?service=a&maxDuration=1s', { service: 'a', maxDuration: '1s' }],
   ['/jaeger/api/v3/traces?query.duration_min=1s', { 'query.duration_min': '1s' }],
@@ -347,10 +347,10 @@ test.each([
 test.each([
   ['/jaeger/api/traces?traceID=a1&traceID=b2', { traceID: 'a1,b2' }],
   [`/jaeger/api/traces/${Buffer.from(traceId, 'hex').toString('base64url')}`, { traceId }],
-  ['/jaeger/api/traces?service=shop&tag=user.id:7', { service: 'shop', tag: 'user.id:7' }],
+  ['/jaeger/api/traces?service=shop&tag=user.id:7', { service: 'shop', tag: 'user.id:***' }],
   ['/jaeger/api/v3/traces?query.service_name=shop', { 'query.service_name': 'shop' }],
-  ['/jaeger/api/v3/traces?service_name=shop&operation_name=pay', { service_name: 'shop', operation_name: 'pay' }],
-  ['/jaeger/api/v3/traces?operationName=pay&attributes={"id":"7"}', { operationName: 'pay', attributes: '{"id":"7"}' }],
+  ['/jaeger/api/v3/traces?service_name=shop&operation_name=pay', { service_name: 'shop', operation_name: '***' }],
+  ['/jaeger/api/v3/traces?operationName=pay&attributes={"id":"7"}', { operationName: '***', attributes: '{"id":***}' }],
   ['/jaeger/api/v3/traces/q6urq6urq6s', { traceId: 'ab'.repeat(8).padStart(32, '0') }],
   ['/jaeger/api/services/shop/operations', { '*': 'shop/operations' }],
   ['/tempo/api/search/tag/k8s.io/name/values', { '*': 'k8s.io/name/values' }],
@@ -378,12 +378,12 @@ test.each<[string, Uint8Array, object]>([
   [
     'api_v3.QueryService/FindTraces',
     writeObject(jaegerRequests.querySearch, { query: { serviceName: 'a', attributes: [{ key: 'id', value: '7' }] } }),
-    { 'query.serviceName': 'a', 'query.attributes': '{"id":"7"}' },
+    { 'query.serviceName': 'a', 'query.attributes': '{"id":***}' },
   ],
   [
     'storage.v2.TraceReader/FindTraceIDs',
     writeObject(jaegerRequests.storageSearch, { query: { attributes: [{ key: 'id', value: { stringValue: '7' } }] } }),
-    { 'query.attributes': '{"id":"7"}' },
+    { 'query.attributes': '{"id":***}' },
   ],
   [
     'storage.v2.TraceReader/GetTraces',

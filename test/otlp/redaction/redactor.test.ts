@@ -103,6 +103,9 @@ function naiveRedact(value: unknown, name = '', path = ''): unknown {
     });
   }
   if (typeof value !== 'object' || value === null) return value;
+  const { intValue, doubleValue } = value as { intValue?: string; doubleValue?: number };
+  const maskedNumber = naiveMask(intValue ?? (Number.isSafeInteger(doubleValue) ? String(doubleValue) : ''));
+  if (maskedNumber.startsWith('*')) return { stringValue: maskedNumber };
   return Object.fromEntries(
     Object.entries(value).map(([key, inner]) => [
       key,
@@ -191,6 +194,28 @@ test('drops an unknown field that contains a card number', () => {
   expect(Buffer.from(request.subarray(walked.spans.start[0], walked.spans.end[0]))).toEqual(
     encodeSpanFields(...keptFields),
   );
+});
+
+test.each([
+  [{ intValue: '4111111111111111' }, { stringValue: '*'.repeat(16) }],
+  [{ intValue: '4222222222222' }, { stringValue: '*'.repeat(13) }],
+  [{ intValue: '6205500000000000004' }, { stringValue: '*'.repeat(19) }],
+  [{ doubleValue: 378_282_246_310_005 }, { stringValue: '*'.repeat(15) }],
+  [{ intValue: '4111111111111112' }, null],
+  [{ intValue: '1797908928410' }, null],
+  [{ intValue: '-4111111111111111' }, null],
+  [{ doubleValue: 378_282_246_310_005.5 }, null],
+])('stores the number %j as %j, or unchanged, in attributes, events, arrays and maps', (number, masked) => {
+  const createFields = (value: object): object => ({
+    attributes: [
+      { key: 'a', value },
+      { key: 'b', value: { arrayValue: { values: [value] } } },
+    ],
+    events: [{ attributes: [{ key: 'c', value: { kvlistValue: { values: [{ key: 'd', value }] } } }] }],
+  });
+  const request = encodeSpansAsExport(encodeSpanFields(encodeReference('Span', createFields(number))));
+  const spans = decodeSpans(redact(request, { ...allRules, remove: [], hash: [] }));
+  expect(spans).toMatchObject([{ span: createFields(masked ?? number) }]);
 });
 
 test('counts removed, hashed and masked values', () => {

@@ -6,6 +6,7 @@ import type { RetentionLimits } from '../../../common/limits.ts';
 import { describeDroppedRecords } from '../../../common/log-policy.ts';
 import { formatConfirmation } from '../../../common/safety-policy.ts';
 import { connectionSettings } from '../../../config/client-flags.ts';
+import { quoteForShell } from '../../../common/shell-words.ts';
 import { formatRetentionFlag, formatStorageSize } from '../../../config/flag-values.ts';
 import type { RetentionStatus } from '../../../replication/maintenance/expiry.ts';
 import type { MemberStatus } from '../../../replication/membership/status.ts';
@@ -85,7 +86,7 @@ async function collectMemberReports(status: ClusterStatus): Promise<MemberReport
         error instanceof WrongNodeError || error instanceof UnsupportedServerError
           ? error.message
           : error instanceof ApiRequestError && wasSessionWithheld(http)
-            ? `failed to query ${id}: your session is not sent to ${http}, because the connection is unencrypted; run \`quorate login --url ${http}\`, or enable TLS on the nodes`
+            ? `failed to query ${id}: your session is not sent to ${http}, because the connection is unencrypted; run \`quorate login --url ${quoteForShell(http)}\`, or enable TLS on the nodes`
             : `${id} is connected to ${status.id}, but the request to ${http} failed: if that address is unreachable from this machine, start ${id} with --advertise HOST`,
       );
     }

@@ -4,11 +4,13 @@
  * while anything accepts connections at a voter's address. docs/backup.md is the runbook.
  */
 import { resolve } from 'node:path';
+import { quoteForShell } from '../../../common/shell-words.ts';
 import type { ResolvedSettings } from '../../../config/command-flags.ts';
 import { parseNodeId, createBooleanSetting } from '../../../config/flag-values.ts';
 import { nodeSettings } from '../../../config/node-flags.ts';
 import { ConfigError, InvalidValue, defineSettings } from '../../../config/settings.ts';
 import { parseHostPort, formatAddress } from '../../../platform/pipe.ts';
+import { preserveDataOwner } from '../../../platform/real/data-owner.ts';
 import { withDirectoryCopy } from '../../../platform/real/directory-copy.ts';
 import { RealPipeNetwork } from '../../../platform/real/pipe.ts';
 import { openRealPlatform } from '../../../platform/real/platform.ts';
@@ -182,6 +184,7 @@ async function assertVotersStopped(plan: RecoveryPlan, { cluster }: RecoverSetti
 }
 
 async function executeRecovery(chosenSource: RecoverySource, carryOver: CarryOverPlan): Promise<void> {
+  preserveDataOwner(chosenSource.directory, { onForeignOwner: 'reject' });
   const platform = await openRealPlatform({ dataDir: chosenSource.directory });
   const { clusterId, replica, lastRetained } = await recoverDirectory(platform, chosenSource, carryOver);
   const node = toNodeId(replica);
@@ -204,8 +207,8 @@ function formatCommandLine(settings: RecoverSettings): string {
   const { data: directories, keep: keptNodeId, cluster, 'accept-loss': acceptLoss } = settings;
   const members = [...(cluster ?? [])].map(([id, address]) => `${id}=${formatAddress(address)}`).join(',');
   return [
-    `quorate recover --data ${directories.join(',')}`,
-    ...(members === '' ? [] : [`--cluster ${members}`]),
+    `quorate recover --data ${quoteForShell(directories.join(','))}`,
+    ...(members === '' ? [] : [`--cluster ${quoteForShell(members)}`]),
     ...(keptNodeId === null ? [] : [`--keep ${keptNodeId}`]),
     ...(acceptLoss ? ['--accept-loss'] : []),
   ].join(' ');

@@ -3,6 +3,7 @@
  * node indexes the remaining entries when it starts.
  */
 import { defineSettings } from '../../../config/settings.ts';
+import { preserveDataOwner } from '../../../platform/real/data-owner.ts';
 import { openRealPlatform } from '../../../platform/real/platform.ts';
 import { reindexDirectory } from '../../../recovery/reindex-directory.ts';
 import { defineCommand } from '../../command.ts';
@@ -21,6 +22,7 @@ export const reindexCommand = defineCommand({
   examples: { '$0 reindex --data ./data/n1': '' },
   run: async ({ data: dataDir }) => {
     await assertDataDirectory(dataDir);
+    preserveDataOwner(dataDir, { onForeignOwner: 'reject' });
     let isInterrupted = false;
     for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => (isInterrupted = true));
     const bar = new ProgressBar();

@@ -4,6 +4,7 @@ import { parseNodeId, parseTime, createBooleanSetting, parseFile } from '../../.
 import { nodeSettings } from '../../../config/node-flags.ts';
 import { InvalidValue, defineSettings } from '../../../config/settings.ts';
 import { restoreBackup } from '../../../recovery/restore-backup.ts';
+import { preserveDataOwner } from '../../../platform/real/data-owner.ts';
 import { withNewDirectory } from '../../../platform/real/new-directory.ts';
 import { openRealPlatform } from '../../../platform/real/platform.ts';
 import { ignoreNotFound } from '../../../platform/real/system-error.ts';
@@ -74,6 +75,8 @@ export const restoreCommand = defineCommand({
   describe: 'Create a new cluster from a backup',
   settings: restoreSettings,
   run: async ({ from: location, data: dataDir, id, until, deletions: deletionsPath, 'accept-loss': acceptLoss }) => {
+    // An empty volume may belong to root, and be writable for the node's group.
+    preserveDataOwner(dataDir, { onForeignOwner: 'allow' });
     const providedDeletions = deletionsPath === null ? null : await readExportedDeletions(deletionsPath);
     const { deletionLists, ...restoreResult } = await readBackup(location, async (backup, progress) => {
       const storedDeletions = await backup.readDeletions(providedDeletions !== null);

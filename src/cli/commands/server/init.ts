@@ -1,13 +1,13 @@
 /** `quorate init`: writes the certificates, tokens and settings of a secured cluster, and prints the next steps. */
 import { join, relative } from 'node:path';
 import { pluralize } from '../../../common/format.ts';
-import { programName } from '../../../common/program-files.ts';
+import { programCommand, programName } from '../../../common/program-files.ts';
 import { formatRetentionFlag } from '../../../config/flag-values.ts';
 import { isLoopback } from '../../../platform/hosts.ts';
 import { defineCommand, formatDocsCommand, getArgumentValues, printWarning } from '../../command.ts';
 import { type Deployment, getBackupKeepMs, type InitSettings, planDeployment } from '../../init/deployment.ts';
 import { usesBucket, writeDeployment } from '../../init/write-deployment.ts';
-import { quoteForShell } from '../../output/shell-words.ts';
+import { quoteForShell } from '../../../common/shell-words.ts';
 import { initSettings } from './init-settings.ts';
 
 export const initCommand = defineCommand({
@@ -72,10 +72,7 @@ function formatNextSteps({ hosts, gateway, sharedName, applicationUrl }: Deploym
     startStep,
     ...(gatewayHosts.length > 0 ? [gatewayStep] : []),
     ...(sharedName === null ? [] : [sharedNameStep]),
-    [
-      'Check the cluster:',
-      `. ${getPath('cli.env')} && ${programName === 'npx quorate' ? programName : quoteForShell(programName)} cluster status`,
-    ],
+    ['Check the cluster:', `. ${getPath('cli.env')} && ${programCommand} cluster status`],
     ['Run an application with the settings for OpenTelemetry SDKs:', `. ${getPath('sdk.env')}`],
     [
       `Trust ${getPath('ca.crt')} in your browser, and sign in to the web UI with the token in ${getPath('operator.token')}:`,

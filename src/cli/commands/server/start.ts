@@ -5,6 +5,7 @@ import { readNodeConfig } from '../../../config/node-config.ts';
 import { flagGroups, nodeSettings, startSettings } from '../../../config/node-flags.ts';
 import { limits } from '../../../common/limits.ts';
 import type { RunningNode } from '../../../node.ts';
+import { preserveDataOwner } from '../../../platform/real/data-owner.ts';
 import { enableAdaptiveHeapTuning } from '../../../platform/real/heap-growth.ts';
 import {
   extractFlags,
@@ -96,6 +97,7 @@ export const startCommand: Command = {
     );
     const stopController = new AbortController();
     void stopSignal.then(() => stopController.abort());
+    preserveDataOwner(config.data, { onForeignOwner: 'allow' });
     const { startNode } = await import('../../../node.ts');
     const node = await startNode(config, log, stopController.signal).catch((error: unknown) => {
       if (error !== stopController.signal.reason) throw error;
