@@ -7,7 +7,7 @@ import { JsonCodec } from './api/json/json-codec.ts';
 import { ServerMetrics } from './api/metrics/server-metrics.ts';
 import { WatchedFile } from './api/watched-file.ts';
 import { createGrpcServer } from './api/otlp/grpc-server.ts';
-import { IngestPipeline } from './api/otlp/ingest-pipeline.ts';
+import { type ExportingClient, IngestPipeline } from './api/otlp/ingest-pipeline.ts';
 import { createHttpServer } from './api/server.ts';
 import type { ServerOptions } from './api/api-options.ts';
 import { createServerOptions, bindServers } from './api/startup/servers.ts';
@@ -122,7 +122,9 @@ export async function startGateway(
     getLookupTargets: () => cells.all.flatMap((cell) => cell.lookupTargets),
   });
   const audit = new AuditLog({ clock, logger });
-  const afterAdmission = (write: ExportSender['write']): ExportSender['write'] =>
+  const afterAdmission = <Result>(
+    write: (request: Uint8Array, client: ExportingClient) => Promise<Result>,
+  ): typeof write =>
     admission === null ? write : (request, client) => admission.settle().then(() => write(request, client));
   const store = {
     // The gateway never rejects exports up front, because some member may accept them.

@@ -1,4 +1,5 @@
 /** The flags of `quorate gateway`. Flags that are shared with `quorate start` have the same meaning. */
+import { defaultLogPolicy } from '../common/log-policy.ts';
 import { parseUrl, splitList, createChoiceSetting, createFileSetting } from './flag-values.ts';
 import { credentialSettings, type NodeCredentials, readNodeCredentials } from './node-credentials.ts';
 import { resolveLimits } from './limit-flags.ts';
@@ -129,12 +130,11 @@ export const gatewaySettings = {
     ...nodeSettings.logs,
     description:
       'Which OTLP log records to send to the nodes. `events` sends exception and event records that belong to a span, `all` sends every record, and `off` sends none. The nodes then apply their own --logs setting. See gateway.md.',
-    default: '<all, or off if --logs-to is given>',
   },
   'logs-to': createSignalUrlSetting(
     'logs',
     'http://loki:3100/otlp',
-    'To store records in Quorate as well, also set --logs.',
+    'Records that have a trace ID are stored in Quorate as well, unless --logs is off.',
   ),
   'logs-headers': createSignalHeadersSetting('logs'),
   http,
@@ -191,7 +191,7 @@ export function readGatewayConfig(sources: SettingSources): GatewayConfig {
     cells,
     routing: values.routing ?? getDefaultValue(gatewaySettings.routing),
     ...listenAddresses,
-    logs: values.logs ?? (values['logs-to'] === undefined ? 'all' : 'off'),
+    logs: values.logs ?? defaultLogPolicy,
     signalForwarding: {
       metrics: values['metrics-to'] ?? null,
       logs: values['logs-to'] ?? null,

@@ -6,7 +6,7 @@ import {
   limits,
   type RetentionLimits,
 } from '../common/limits.ts';
-import type { LogPolicy } from '../common/log-policy.ts';
+import { defaultLogPolicy, type LogPolicy } from '../common/log-policy.ts';
 import type { RedactionRules } from '../otlp/redaction/redaction-rules.ts';
 import { hostsOverlap, isIpLiteral, isLoopback, isWildcard, toListenAddress } from '../platform/hosts.ts';
 import { type Address, formatAddress } from '../platform/pipe.ts';
@@ -216,7 +216,7 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
     peerTls: resolvePeerTls(values),
     nats: resolveNatsConfig(values),
     advertised,
-    logs: values.logs ?? 'events',
+    logs: values.logs ?? defaultLogPolicy,
     redaction: resolveRedactionRules(values, sources.readFile),
     policyConfirmations: values['confirm-policy-change'] ?? [],
     toolPorts: Object.fromEntries(toolAddresses),

@@ -2,7 +2,7 @@
  * The flags of `quorate start`. These tables define the command line, the `QUORATE_*` variables, the config file and
  * docs/configuration.md. node-config.ts checks the flags against each other.
  */
-import { logPolicies } from '../common/log-policy.ts';
+import { defaultLogPolicy, logPolicies } from '../common/log-policy.ts';
 import { minWritableFormatLevel, supportedFormatLevels } from '../raft/format-level.ts';
 import { modes } from '../raft/types.ts';
 import {
@@ -177,7 +177,7 @@ export const authSettings = {
 const redactionSettings = {
   logs: createChoiceSetting(
     logPolicies,
-    'events',
+    defaultLogPolicy,
     'Which OTLP log records to store with their traces. `events` stores exception and event records that belong to a span, `all` stores every record that has a trace ID, and `off` stores none. Log records can contain sensitive data, such as LLM prompts. See logs.md.',
   ),
   redact: {

@@ -6,8 +6,8 @@
  * bytes, so the nodes apply their own limits, and equal records stay in one part, so the nodes can number them.
  */
 import type { ServerMetrics } from '../api/metrics/server-metrics.ts';
-import type { Acknowledgement, ExportingClient } from '../api/otlp/ingest-pipeline.ts';
-import { badRequest } from '../common/errors.ts';
+import type { Acknowledgement, ClientAcknowledgement, ExportingClient } from '../api/otlp/ingest-pipeline.ts';
+import { badRequest, QuorateError } from '../common/errors.ts';
 import type { ClientLimits } from '../common/limits.ts';
 import { droppedRecordsHeader, type LogPolicy } from '../common/log-policy.ts';
 import { type TranslatedLogs, locateLogs } from '../otlp/logs/translate-logs.ts';
@@ -43,14 +43,19 @@ export class LogSender {
   }
 
   /** Resolves once every destination has acknowledged the export. */
-  readonly write = async (logs: Uint8Array, client: ExportingClient): Promise<Acknowledgement> => {
+  readonly write = async (logs: Uint8Array, client: ExportingClient): Promise<ClientAcknowledgement> => {
     const { forward } = this.#options;
     if (forward === null) return this.#store(logs, client);
-    const [stored, forwarded] = [this.#store(logs, client), forward(logs)];
+    const stored = this.#store(logs, client).catch((error: unknown) => {
+      // Nodes with `--logs off` leave all records to the log backend.
+      if (error instanceof QuorateError && error.code === 'no-such-path') return null;
+      throw error;
+    });
+    const forwarded = forward(logs);
     await awaitAllParts([stored, forwarded]);
     // The log backend has received every record, so only those that it rejects are reported as rejected.
-    const { mode, rejectedSpans: unstoredRecords } = await stored;
-    return { mode, unstoredRecords, ...(await forwarded) };
+    const result = await stored;
+    return { ...(result && { mode: result.mode, unstoredRecords: result.rejectedSpans }), ...(await forwarded) };
   };
 
   async #store(logs: Uint8Array, client: ExportingClient): Promise<Acknowledgement> {

@@ -36,6 +36,10 @@ function readError(inputs: Inputs): string {
 }
 
 describe('setting sources', () => {
+  it('stores all log records of a trace by default', () => {
+    expect(read({ flags: requiredFlags }).config.logs).toBe('all');
+  });
+
   it('the order of precedence is flag, environment, file, default', () => {
     const file = { ...requiredFlags, http: '127.0.0.1:1', 'log-level': 'trace', peer: '127.0.0.1:2' };
     const environment = { QUORATE_CONFIG: '/c.json', QUORATE_HTTP: '127.0.0.1:3', QUORATE_LOG_LEVEL: 'debug' };

@@ -65,7 +65,7 @@ const protocols: Readonly<Record<string, (gateway: TestGateway, records: JsonLog
 
 test.each([
   [{}, 'all'],
-  [{ QUORATE_LOGS_TO: 'http://127.0.0.1:3100' }, 'off'],
+  [{ QUORATE_LOGS_TO: 'http://127.0.0.1:3100' }, 'all'],
   [{ QUORATE_LOGS_TO: 'http://127.0.0.1:3100', QUORATE_LOGS: 'events' }, 'events'],
 ])('with the settings %j, --logs is %s', (settings, policy) => {
   const environment = { QUORATE_MEMBERS: 'http://127.0.0.1:4318', ...settings };
@@ -173,6 +173,15 @@ describe('one cluster', () => {
       expect(await callGrpc(gateway, [createEvent('off')])).toMatchObject({ code: 12 });
       expect(await (await fetch(`${gateway.url}/metrics`)).text()).toMatch(/^quorate_gateway_member_answers\{.*\} 1$/m);
     }
+  });
+
+  test('if the nodes run with --logs off, the log backend alone acknowledges an export', async () => {
+    const nodeWithoutLogs = await TestNode.start({ logs: 'off' });
+    onTestFinished(() => nodeWithoutLogs.stop());
+    const gateway = await startGateway(nodeWithoutLogs.url, 'all', { forwards: true });
+    const { status, headers } = await postLogs(gateway.url, [createEvent('backend only')]);
+    expect([status, headers.get('quorate-mode'), backend.bodies]).toEqual([200, null, ['event']]);
+    expect(await callGrpc(gateway, [createEvent('backend only')])).toMatchObject({ code: 0 });
   });
 
   test.each([

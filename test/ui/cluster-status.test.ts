@@ -1,7 +1,6 @@
 /** Tests the cluster view: quorum calculations, failure scenarios, the timeline and the headline. */
 import { describe, expect, test } from 'vitest';
 import { formatDisagreement } from '../../src/api/admin/disagreement-status.ts';
-import { describeDroppedRecords } from '../../src/common/log-policy.ts';
 import { asNodeId } from '../../src/raft/types.ts';
 import type { ClusterInfo, ClusterMember } from '../../ui/cluster-status.ts';
 import {
@@ -331,11 +330,4 @@ test('warns about an election only if it does not finish', () => {
   expect(getClusterNotes(createStatus({ ...waiting, stalledMs: 4_000 }))).toEqual([
     'No leader: n1 is not connected to n2.',
   ]);
-});
-
-test('the note on dropped log records sums the members that report a count', () => {
-  expect(describeDroppedRecords([{ droppedLogRecords: 0 }, {}])).toBeNull();
-  expect(
-    describeDroppedRecords([{ droppedLogRecords: 2 }, { droppedLogRecords: null }, { droppedLogRecords: 3 }]),
-  ).toMatch(/5 log records.*--logs all/);
 });

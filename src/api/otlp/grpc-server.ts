@@ -359,7 +359,8 @@ class GrpcCall {
       principal,
     });
     const response = encodeExportResponse('protobuf', acknowledgement);
-    const wasSent = sendUnaryResponse(this.#stream, response, { 'quorate-mode': acknowledgement.mode });
+    const { mode } = acknowledgement;
+    const wasSent = sendUnaryResponse(this.#stream, response, mode === undefined ? {} : { 'quorate-mode': mode });
     if (wasSent) this.#recordExport(acknowledgement.rejectedSpans === 0 ? 'ok' : 'partial', 0);
   }
 

@@ -60,11 +60,8 @@ export async function runDev({ sample, nodes, mode, data, basePort, host }: DevC
     environment: {
       QUORATE_RETENTION_BYTES: '1GB',
       // A variable would override the choice in a configuration file.
-      ...(!process.env['QUORATE_CONFIG'] && {
-        QUORATE_LOGS: 'all',
-        ...(sample && { QUORATE_PRICES: writeSamplePrices(data) }),
-      }),
-      ...(!process.env['QUORATE_CONFIG'] && sample && { QUORATE_ALERT_RULES: writeSampleRules(data) }),
+      ...(!process.env['QUORATE_CONFIG'] &&
+        sample && { QUORATE_PRICES: writeSamplePrices(data), QUORATE_ALERT_RULES: writeSampleRules(data) }),
       ...readSharedSettings(),
       ...(mode !== null && { QUORATE_MODE: mode }),
     },

@@ -4,7 +4,6 @@ import { createSmallExport } from '../../support/otlp-workload.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { TestNode } from '../test-node.ts';
-import { runCli } from '../../cli/run-quorate.ts';
 import { TestGateway } from '../../gateway/test-gateway.ts';
 import { sendLogs } from '../../support/json-logs.ts';
 
@@ -54,5 +53,4 @@ test('reports the log records that --logs all would have kept, whether a node or
   for (const { url } of [node, gateway]) await sendLogs(url, records);
   // A member's statistics are refreshed periodically.
   await expect.poll(() => get('/api/v1/cluster')).toMatchObject({ members: [{ droppedLogRecords: 4 }] });
-  expect((await runCli(['cluster', 'status', '--url', node.url])).stdout).toMatch(/dropped 4 log records.*--logs all/);
 });

@@ -172,10 +172,10 @@ test.for([
   [{}, { threshold: 'cost > 5' }, '--prices'],
   [{ prices: 'prices.json', ...prompts }, { threshold: 'cost > 5', by: 'model' }, null],
   [{ prices: 'prices.json', redact: 'gen_ai.usage.*' }, { threshold: 'cost > 5' }, '--redact removes'],
-  [{}, { query: 'log.severity=ERROR' }, '--logs events'],
+  [{ logs: 'events' }, { query: 'log.severity=ERROR' }, '--logs events'],
   [{ logs: 'off' }, { query: 'log.body.code=7' }, '--logs off'],
   [{ logs: 'off' }, { query: 'exception.type=Declined' }, '--logs off'],
-  [{ logs: 'all' }, { query: 'log.severity=ERROR' }, null],
+  [{}, { query: 'log.severity=ERROR' }, null],
   [{ 'alert-gateway': 'http://127.0.0.1:1' }, count, 'share of the total'],
   [{ 'alert-gateway': 'http://127.0.0.1:1' }, missingLedger, null],
 ] as const)('with the flags %j, the rule %j warns: %s', ([flags, rule, fact]) => {

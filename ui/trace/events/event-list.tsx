@@ -88,11 +88,7 @@ export function EventList({ state }: VisualizationProps) {
         ) : null}
       </div>
       {rows.length > 0 ? null : state.loaded.value?.isComplete === true ? (
-        <EmptyState title={allRows.length > 0 ? 'No events match the filter' : 'The loaded spans have no events'}>
-          <p>
-            Ordinary log lines are stored only if the nodes run with <code>--logs all</code>.
-          </p>
-        </EmptyState>
+        <EmptyState title={allRows.length > 0 ? 'No events match the filter' : 'The loaded spans have no events'} />
       ) : (
         <EmptyState title="The trace has not been loaded completely" />
       )}

@@ -1,6 +1,5 @@
 /** The headline of the cluster view, and the status text of each member. */
 import { describeBrokenLink } from '../../../src/common/broken-link.ts';
-import { describeDroppedRecords } from '../../../src/common/log-policy.ts';
 import type { ClusterInfo, ClusterMember } from '../../cluster-status.ts';
 import { capitalize, formatBytes, pluralize } from '../../format.ts';
 import { formatMs } from './cluster-history.ts';
@@ -135,7 +134,6 @@ const electionGraceMs = 3_000;
 export function getClusterNotes(cluster: ClusterInfo): string[] {
   const { voterSets, ready, leader, stalledMs, applicants, clockAlarm, members } = cluster;
   const { waiting: notReadyReason, unsettled: undrainedMembers } = cluster;
-  const droppedRecords = describeDroppedRecords(members);
   // Most elections finish before a note could be read.
   const isBriefElection = leader === null && (stalledMs ?? 0) < electionGraceMs;
   return [
@@ -161,7 +159,6 @@ export function getClusterNotes(cluster: ClusterInfo): string[] {
     ...(isBriefElection ? [] : members).flatMap(({ id, waiting }) =>
       id === cluster.id || waiting === null ? [] : [`${id} is not ready: ${waiting}.`],
     ),
-    ...(droppedRecords === null ? [] : [droppedRecords]),
     ...(clockAlarm === null ? [] : [clockAlarm]),
     ...(cluster.policy?.conflicts ?? []).map(({ message }) => `${message}.`),
     ...cluster.disagreements.map(({ message }) => `${capitalize(message)}.`),

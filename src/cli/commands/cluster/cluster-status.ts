@@ -3,7 +3,6 @@ import { formatBackupName, listBackupRemarks } from '../../../common/backup-stat
 import { describeBrokenLink } from '../../../common/broken-link.ts';
 import { formatIsoTime, formatTransferProgress } from '../../../common/format.ts';
 import type { RetentionLimits } from '../../../common/limits.ts';
-import { describeDroppedRecords } from '../../../common/log-policy.ts';
 import { formatConfirmation } from '../../../common/safety-policy.ts';
 import { connectionSettings } from '../../../config/client-flags.ts';
 import { quoteForShell } from '../../../common/shell-words.ts';
@@ -222,9 +221,7 @@ function renderStatus(status: ClusterStatus, reports: ReadonlyMap<string, Cluste
   const archive = mergeArchiveStatus(status, [...reports.values()]);
   const archiveSection =
     archive === null ? '' : `\n\n${formatArchiveStatus(archive)}${describeArchiveSettingsMismatch(reports)}`;
-  const droppedRecords = describeDroppedRecords(status.members);
-  const droppedSection = droppedRecords === null ? '' : `\n\n${droppedRecords}`;
-  const details = `${unreplicated}${droppedSection}${formatVersions(status.members)}${formatLevelLimits(status.members)}${renderPolicy(status)}${retention}${archiveSection}${renderBackups(status)}${transferSection}${joinRequestLines.join('')}`;
+  const details = `${unreplicated}${formatVersions(status.members)}${formatLevelLimits(status.members)}${renderPolicy(status)}${retention}${archiveSection}${renderBackups(status)}${transferSection}${joinRequestLines.join('')}`;
   return `${headline}, ${reportedBy}${jointSuffix}\n\n${table}${renderProblems(status, reports)}\n\n${health}${packingSection}${details}`;
 }
 
