@@ -8,6 +8,7 @@ import {
 } from './aggregate-response.ts';
 import { type CsvCell, formatCsv } from './csv.ts';
 import { formatPlainNumber } from './decimal.ts';
+import { othersLabel, toKeyLabel, totalLabel } from './key-labels.ts';
 import { isAmount } from './measures.ts';
 import { formatCount, formatCountAccuracy, formatDuration, pluralize } from './format.ts';
 
@@ -35,17 +36,13 @@ function listRows<Cell>(
     [...(stepMs === null ? [] : ['time']), ...[...by, ...measures].map(({ name }) => name)],
     ...groups.flatMap((group) => toRows(group.key.map(toKeyLabel), group)),
     ...(others === null ? [] : toRows(toRowLabels(othersLabel, by), others)),
-    ...(by.length === 0 || includesTotal ? toRows(toRowLabels('(total)', by), total) : []),
+    ...(by.length === 0 || includesTotal ? toRows(toRowLabels(totalLabel, by), total) : []),
   ];
 }
-
-export const othersLabel = '(others)';
 
 /** Returns the cells of the keys for a row that is not a group. */
 export const toRowLabels = (label: string, keys: readonly unknown[]): string[] =>
   keys.map((_, position) => (position === 0 ? label : ''));
-
-export const toKeyLabel = (value: string | null): string => (value === '' ? '(empty)' : (value ?? '(not set)'));
 
 /** The first row is the header. */
 export const formatAggregateRows = (response: AggregateResponse, formatTime: TimeFormatter): string[][] =>

@@ -66,6 +66,8 @@ function parseItem(item: string): Gap {
       return cell === undefined ? unrecognized : { kind, cell };
     case 'unreplicated':
       return member === undefined ? unrecognized : { kind, member };
+    case 'disputed':
+      return parameters['trace'] === undefined ? unrecognized : { kind, trace: parameters['trace'] };
     case 'faulty-file': {
       const problem = fileProblems.find((known) => known === parameters['problem']) ?? 'unreadable';
       return file === undefined ? unrecognized : { kind, fault: { name: file, problem, reason: '' } };

@@ -39,6 +39,8 @@ export type Gap =
   | { readonly kind: 'records-omitted' }
   /** Log records that an aggregation depends on may be in another cell than their spans (rule GW5). */
   | { readonly kind: 'split-records' }
+  /** Finished versions of a span in this trace disagree on a measured amount. Other traces may have such spans too. */
+  | { readonly kind: 'disputed'; readonly trace: string }
   | { readonly kind: 'not-searched'; readonly reason: NotSearchedReason }
   /** A newer release reported this item of `Quorate-Gaps`. */
   | { readonly kind: 'unrecognized'; readonly item: string };
@@ -73,10 +75,11 @@ export const toFaultGaps = (faults: Iterable<FileFault>): Gap[] =>
 export const listFaults = (gaps: readonly Gap[]): FileFault[] =>
   selectGaps(gaps, 'faulty-file').map(({ fault }) => fault);
 
-/** Concatenates the lists without duplicates. Of several faults of one file, the last one is kept. */
+/** Concatenates the lists without duplicates. Of several faults of one file, or disputes, the last one is kept. */
 export function mergeGaps(...lists: readonly (readonly Gap[])[]): readonly Gap[] {
   if (lists.every(({ length }) => length === 0)) return [];
-  const getKey = (gap: Gap): string => (gap.kind === 'faulty-file' ? gap.fault.name : JSON.stringify(gap));
+  const getKey = (gap: Gap): string =>
+    gap.kind === 'faulty-file' ? gap.fault.name : gap.kind === 'disputed' ? gap.kind : JSON.stringify(gap);
   return [...new Map(lists.flat().map((gap) => [getKey(gap), gap])).values()];
 }
 
@@ -155,6 +158,8 @@ export function describeGaps(gaps: readonly Gap[], subject: 'trace' | 'time rang
         return `This ${subject} has too many log records, so the later ones are omitted.`;
       case 'split-records':
         return splitRecordsMessage;
+      case 'disputed':
+        return `A span of trace ${gap.trace} was sent several times with different amounts, and only one version counts: check the trace, and exclude it with -trace:${gap.trace}.`;
       case 'not-searched':
         return notSearchedMessages[gap.reason];
       case 'unrecognized':

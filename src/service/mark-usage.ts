@@ -59,7 +59,8 @@ export class MarkUsage {
     for (const [{ readMarks }, { isLocal }] of this.#applied)
       for (const { block, marks } of (await readMarks()) ?? []) {
         if (!isLocal && block <= base) continue;
-        if (marks.some((mark) => hasJustExpired(mark.original) || hasJustExpired(mark.originalOfWriter))) return true;
+        if (marks.some((mark) => [mark.original, mark.originalOfWriter, mark.supersededBy].some(hasJustExpired)))
+          return true;
       }
     return false;
   }

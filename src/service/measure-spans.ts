@@ -7,7 +7,7 @@ import { formatMeasure } from '../common/measures.ts';
 import { toCountBounds } from '../query/count-bounds.ts';
 import type { KeyPartition } from '../query/budget/key-partition.ts';
 import { createMemoryBusyError } from '../query/budget/memory-budget.ts';
-import { explainCaveats } from '../query/measure/caveats.ts';
+import { explainCaveats, rejectWrongResults } from '../query/measure/caveats.ts';
 import type { MeasureRequest } from '../query/measure/report/group-ranking.ts';
 import type { MeasureResult } from '../query/measure/report/measure-report.ts';
 import { isDistinctCount } from '../query/measure/measure-plan.ts';
@@ -70,6 +70,7 @@ async function runPasses(
     if (!needsEstimate || (error as TableOverflowError).plan.distinctState !== 'values') throw error;
     return new MeasurePasses(reads, consistency, { ...request, isEstimate: true }).run();
   });
+  rejectWrongResults(caveats, request.measures);
   const hasTimedOut = notSearched.some(({ reason }) => reason === 'timeout');
   const gaps = mergeGaps(freshness.gaps, hasTimedOut ? [{ kind: 'not-searched', reason: 'time' }] : []);
   const doubts = explainCaveats(caveats, request);

@@ -3,7 +3,8 @@
  * table, each hash partition of them is. Counts show which of many steps can be skipped.
  */
 import type { AggregateResponse, AggregateRow, MeasureValue } from '../../common/aggregate-response.ts';
-import { othersLabel, toKeyLabel, toRowLabels } from '../../common/aggregate-table.ts';
+import { toRowLabels } from '../../common/aggregate-table.ts';
+import { othersLabel, toKeyLabel } from '../../common/key-labels.ts';
 import { formatMeasure } from '../../common/measures.ts';
 import { nsPerMs } from '../../common/units.ts';
 import type { TableColumn, TableEncoder, TableRow } from '../../query/export/table-encoder.ts';

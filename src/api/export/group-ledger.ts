@@ -1,5 +1,6 @@
 /** Reconciles the rows of an export of groups with the total of each step, and reports every difference. */
-import { describeGroupOverlap, othersLabel, overlapWarning } from '../../common/aggregate-table.ts';
+import { describeGroupOverlap, overlapWarning } from '../../common/aggregate-table.ts';
+import { othersLabel } from '../../common/key-labels.ts';
 import { formatCount, pluralize } from '../../common/format.ts';
 import { formatMeasure } from '../../common/measures.ts';
 import { sumCounts } from '../../query/counts.ts';

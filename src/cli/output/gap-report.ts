@@ -17,6 +17,7 @@ const outcomes: Readonly<Record<Gap['kind'], { readonly isFailure: boolean; read
   unreplicated: { isFailure: false },
   'records-omitted': { isFailure: true },
   'split-records': { isFailure: true },
+  disputed: { isFailure: true },
   'not-searched': { isFailure: true },
   unrecognized: { isFailure: true },
 };

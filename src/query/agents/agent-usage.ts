@@ -24,7 +24,7 @@ import {
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../language/query-rewrites.ts';
 import { isTraceScoped } from '../language/implicit-groups.ts';
 import { everySpan, type SpanCondition, type TraceCondition } from '../language/query.ts';
-import type { SpanVisitor, SpanSlice } from '../spans/span-slice.ts';
+import { omitSuperseded, type SpanSlice, type SpanVisitor } from '../spans/span-slice.ts';
 import { scanSpans } from '../scan/span-scan.ts';
 import { findStepIndex, type TimeSteps } from '../time/time-steps.ts';
 import { ensureRanked } from '../search/ranking.ts';
@@ -152,7 +152,7 @@ export class ModelCallCounter {
 
   *add(traceId: string, spans: readonly SpanSlice[]): Generator<void, void, void> {
     const { steps, by, estimateCost, sources } = this.#request;
-    const callSpans = yield* readCallSpans(spans);
+    const callSpans = yield* readCallSpans(omitSuperseded(spans));
     const hasRecordedCalls = callSpans.some(({ recordedCalls = [] }) => recordedCalls.length > 0);
     for (const call of findTraceCalls(callSpans)) {
       const [{ startNs }] = call.spans;

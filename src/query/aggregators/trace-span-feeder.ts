@@ -3,7 +3,7 @@ import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { compileSpanCondition, type SpanMatcher } from '../filter/span-matcher.ts';
 import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import type { TraceCondition } from '../language/query.ts';
-import { type SpanSlice, type SpanVisitor, visitEachSpan } from '../spans/span-slice.ts';
+import { omitSuperseded, type SpanSlice, type SpanVisitor, visitEachSpan } from '../spans/span-slice.ts';
 import type { TimeRangeNs } from '../time/time-range.ts';
 
 /** Passes spans to a sink if they meet the primary span condition and start in the time range. */
@@ -19,9 +19,9 @@ export class TraceSpanFeeder {
     this.#sink = sink;
   }
 
-  add(spans: readonly SpanSlice[]): Generator<void, void, void> {
+  add(spans: readonly SpanSlice[], { keepsVersions = false } = {}): Generator<void, void, void> {
     const { fromNs, toNs } = this.#time;
-    return visitEachSpan(spans, (scope, bytes, fields) => {
+    return visitEachSpan(keepsVersions ? spans : omitSuperseded(spans), (scope, bytes, fields) => {
       // Skip placeholders, which only hold the log records of missing spans.
       if (isRecordScope(scope)) return;
       const { startNs } = fields;

@@ -7,6 +7,8 @@ import type { SpanEncoding } from './span-page.ts';
 export const createOtlpEncoding = (traces: TraceCondition): SpanEncoding => ({
   traces,
   omitsRecords: true,
+  keepsVersions: true,
+  amounts: [],
   encode(scope, bytes, { start, end }) {
     // The log records that a condition needed would become events of the imported span.
     const span = bytes.subarray(start, getJoinedRecords(bytes)?.[0]?.start ?? end);

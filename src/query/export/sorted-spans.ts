@@ -24,8 +24,8 @@ export class SortedSpans {
   readonly #contentSizes: Uint32Array;
   /** Per position. */
   #numbers: Uint32Array;
-  /** The numbers of the spans that have the key and the origin of the previous one, and whether they equal it. */
-  readonly #copies = new Map<number, 'equal' | 'differing'>();
+  /** The numbers of the spans that equal the previous one. */
+  readonly #copies = new Set<number>();
 
   constructor(chunks: readonly SpanChunk[]) {
     this.#chunks = chunks.map((chunk) => new SpanChunkReader(chunk));
@@ -49,11 +49,6 @@ export class SortedSpans {
     return this.#numbers.length;
   }
 
-  /** The number of spans that are another version of the one before them. */
-  get copyCount(): number {
-    return this.#copies.size;
-  }
-
   #readHeaders(chunk: SpanChunkReader, firstNumber: number, startsNs: Float64Array): void {
     for (let index = 0; index < chunk.count; index += 1) {
       this.#indexes[firstNumber + index] = index;
@@ -70,8 +65,8 @@ export class SortedSpans {
     for (let position = 1; position < numbers.length; position += 1) {
       const number = numbers[position] as number;
       const previous = numbers[position - 1] as number;
-      if (compareIdentities(number, previous) === 0)
-        this.#copies.set(number, compareContents(number, previous) === 0 ? 'equal' : 'differing');
+      if (compareIdentities(number, previous) === 0 && compareContents(number, previous) === 0)
+        this.#copies.add(number);
     }
   }
 
@@ -122,10 +117,7 @@ export class SortedSpans {
 
   /** Removes the spans that are equal to the one before them. */
   dropEqualCopies(): void {
-    const dropped = new Set(this.#copies.keys().filter((number) => this.#copies.get(number) === 'equal'));
-    if (dropped.size === 0) return;
-    this.#numbers = this.#numbers.filter((number) => !dropped.has(number));
-    for (const number of dropped) this.#copies.delete(number);
+    if (this.#copies.size > 0) this.#numbers = this.#numbers.filter((number) => !this.#copies.has(number));
   }
 
   /** Returns the distinct warnings, in the order of their first spans. */

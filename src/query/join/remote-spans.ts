@@ -2,6 +2,7 @@
  * The last phase of a gateway's join: it fetches the measured spans of the matching traces from all cells. The gateway
  * aggregates them itself, because no cell can tell whether another one has a copy of a span, or one of its log records.
  */
+import { isFinished } from '../../otlp/span-versions.ts';
 import { toRecordCondition } from '../language/record-condition.ts';
 import type { ReadView } from '../read-view.ts';
 import { computeSpanKey } from '../spans/block-spans.ts';
@@ -16,8 +17,8 @@ import { createRowSink, type TraceTable } from './trace-table.ts';
 const maxTracesPerRequest = 8_192;
 
 /**
- * Resolves with the rows that it has skipped, whose traces must be read whole: those with a repeated span ID or a
- * relevant log record, and those that the cells did not return. `marginNs` widens the time range of the rows.
+ * Resolves with the rows that it has skipped, whose traces must be read whole: those with a repeated span ID, an
+ * unfinished span or a relevant log record, and those that the cells did not return. `marginNs` widens the time range of the rows.
  */
 export async function visitRemoteSpans(
   selection: SpanSelection & { readonly table: TraceTable; readonly rows: Uint32Array; readonly marginNs?: bigint },
@@ -40,9 +41,10 @@ export async function visitRemoteSpans(
   function* visitBatches(batches: readonly SpanBatch[]): Generator<void, void, void> {
     const keys = new Set<number>();
     for (const batch of batches)
-      yield* visitSpanBatch(batch, (_, bytes, { traceIdOffset, spanIdOffset }) => {
+      yield* visitSpanBatch(batch, (_, bytes, fields) => {
+        const { traceIdOffset, spanIdOffset } = fields;
         const key = computeSpanKey(bytes, traceIdOffset, spanIdOffset);
-        if (keys.has(key)) skip(findTraceRow(table.ids, bytes, traceIdOffset));
+        if (keys.has(key) || !isFinished(fields)) skip(findTraceRow(table.ids, bytes, traceIdOffset));
         keys.add(key);
       });
     for (const batch of batches)

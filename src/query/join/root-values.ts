@@ -17,7 +17,7 @@ import {
 import { formatGroupKey, type GroupKey, selectKeyRecords } from '../language/group-key.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { ColumnSink } from '../scan/span-sink.ts';
-import { type SpanSlice, type SpanVisitor, visitEachSpan } from '../spans/span-slice.ts';
+import { omitSuperseded, type SpanSlice, type SpanVisitor, visitEachSpan } from '../spans/span-slice.ts';
 import { findTraceRow } from '../tasks/trace-id-set.ts';
 import type { TimeRangeNs } from '../time/time-range.ts';
 import { decodeKeyValues } from '../vector/key-values.ts';
@@ -120,7 +120,7 @@ export class RootValues {
   /** Replaces the known traces with one whole trace. Returns whether it has a root. */
   *useTrace(spans: readonly SpanSlice[]): Generator<void, boolean, void> {
     this.clear();
-    yield* visitEachSpan(spans, (scope, bytes, fields) => this.addSpan(scope, bytes, fields));
+    yield* visitEachSpan(omitSuperseded(spans), (scope, bytes, fields) => this.addSpan(scope, bytes, fields));
     return this.#roots.size > 0;
   }
 

@@ -17,7 +17,7 @@ import type { RootValues } from './root-values.ts';
 import { type JoinEnd, type JoinRequest, type JoinVisitor, joinTraces } from './trace-join.ts';
 import type { TraceTable } from './trace-table.ts';
 
-export interface MatchingSpanRequest extends JoinRequest, Pick<SpanSelection, 'visitedRecords'> {
+export interface MatchingSpanRequest extends JoinRequest, Pick<SpanSelection, 'visitedRecords' | 'keepsVersions'> {
   /** If present, it has the root of a trace whenever the sink receives one of its spans. */
   readonly roots?: RootValues | undefined;
   /** Also receives the matching traces that had to be read whole. */
@@ -38,8 +38,8 @@ export async function scanMatchingSpans(
   view: ReadView,
   sink: SpanSink,
   isDone?: () => boolean,
-): Promise<JoinEnd & Pick<ScanEnd, 'maxCopies'>> {
-  const { traces, time, visitedRecords, roots, onTrace } = request;
+): Promise<JoinEnd & Pick<ScanEnd, 'maxCopies' | 'disputedTraceId'>> {
+  const { traces, time, visitedRecords, roots, onTrace, keepsVersions = false } = request;
   const condition = getPrimarySpanCondition(traces);
   const feeder = new TraceSpanFeeder(traces, time, sink);
   const scans: Pick<ScanEnd, 'searchedToNs' | 'maxCopies'>[] = [];
@@ -48,7 +48,7 @@ export async function scanMatchingSpans(
   /** Resolves with the rows whose traces must be read whole instead. */
   async function scanRows(table: TraceTable, rows: Uint32Array): Promise<Uint32Array> {
     const source = view.remote?.join;
-    const selection = { condition, visitedRecords, time };
+    const selection = { condition, visitedRecords, time, keepsVersions };
     if (source !== undefined) return visitRemoteSpans({ ...selection, table, rows }, view, source, sink.addSpan);
     const matches = {
       time: intersectTimeRanges(time, table.getTimeRange(rows)),
@@ -92,7 +92,7 @@ export async function scanMatchingSpans(
     *visitTrace(spans, traceId, gaps) {
       if (roots !== undefined && !(yield* roots.useTrace(spans))) rootGaps = mergeGaps(rootGaps, gaps);
       if (visitedRecords !== undefined) reportOmittedRecords(spans, view.onOmittedRecords);
-      yield* feeder.add(spans);
+      yield* feeder.add(spans, { keepsVersions });
       yield* onTrace?.(spans, traceId, gaps) ?? [];
     },
     visitRows: (table, rows) => (roots === undefined ? scanRows(table, rows) : scanRowsByColumns(table, rows, roots)),
@@ -134,7 +134,13 @@ async function findSingleRoots(
   const isFull = (): boolean => !reservation.tryResize(2 * sink.memoryBytes + 4 * (1 + roots.keys.length) * table.size);
   const traces = { mode: 'only', traceIds: await executor.run(table.selectIds(rows)) } as const;
   const state = { isFull: false };
-  const selection = { condition: { kind: 'root' }, visitedRecords: roots.records, time, traces } as const;
+  const selection = {
+    condition: { kind: 'root' },
+    visitedRecords: roots.records,
+    time,
+    traces,
+    isDistinct: true,
+  } as const;
   const { searchedToNs } = await scanSpans(selection, view, sink, () => (state.isFull ||= isFull()));
   if (searchedToNs !== null || state.isFull) {
     reservation.release();
@@ -168,7 +174,8 @@ async function findRoots(
     const time = getRootTime(table, rows);
     const traces = { mode: 'only', traceIds: await view.executor.run(table.selectIds(rows)) } as const;
     const sink = { addSpan: roots.addSpan, columns: roots.observer.createColumnSink?.(time, roots.addSpan) };
-    if ((await scanSpans({ ...selection, time, traces }, view, sink)).searchedToNs !== null) return null;
+    if ((await scanSpans({ ...selection, time, traces, isDistinct: true }, view, sink)).searchedToNs !== null)
+      return null;
   } else {
     const request = { ...selection, time: allTime, marginNs: rootMarginNs, table, rows: rows.slice() };
     for (const row of await visitRemoteSpans(request, view, source, roots.addSpan)) found.delete(row);

@@ -2,6 +2,7 @@
  * Caveats are the reasons why the true value of a measure cannot be known, although all matching spans were read. Tables
  * collect them as strings, which workers send to the main thread and cells to gateways, so they are a wire format.
  */
+import { badRequest, QuorateError } from '../../common/errors.ts';
 import { formatMeasure, type SpanMeasure } from '../../common/measures.ts';
 import { listMapNames } from '../../otlp/map-entries.ts';
 import { readRedactionStamp } from '../../otlp/provenance.ts';
@@ -17,6 +18,7 @@ import { describeSharedSpanId } from '../records/joined-records.ts';
 import { formatGroupKey, getRootKey, type GroupKey, listKeyAttributes, parseGroupKey } from '../language/group-key.ts';
 
 export const caveats = {
+  /** A cell of release 1.2.0 has counted several versions of a span. */
   differingCopies: 'differing-copies',
   unpricedCalls: 'unpriced-calls',
   /** A span would be in too many groups, or their keys would be too long. It is in none. */
@@ -28,7 +30,7 @@ export const caveats = {
   foreignRoots: 'foreign-roots',
 } as const;
 
-/** The amounts of the operand are in an array of maps, which a key or the condition also reads. */
+/** Amounts of the operand are in an array of maps, and cannot be paired with the keys and conditions of their elements. */
 export const toMapArrayCaveat = (operand: string): string => `map-array ${JSON.stringify(operand)}`;
 
 const toRootOperandCaveat = (operand: string): string => `root-operand ${JSON.stringify(operand)}`;
@@ -74,17 +76,26 @@ export interface CaveatWarning {
   readonly affects: (measure: SpanMeasure) => boolean;
 }
 
+/** Throws if a caveat makes the result wrong. */
+export function rejectWrongResults(found: ReadonlySet<string>, measures: readonly SpanMeasure[]): void {
+  if (found.has(caveats.differingCopies))
+    throw new QuorateError(
+      'unavailable',
+      'a cell that runs release 1.2.0 counts every version of a span that was sent with different contents: finish its upgrade',
+    );
+  for (const measure of measures)
+    if ('operand' in measure && found.has(toMapArrayCaveat(measure.operand)))
+      throw badRequest(
+        `some values of ${measure.operand} are in an array of maps whose elements cannot be told apart, as in a resource, a scope or the body of a log record: remove the keys and conditions that read this array, or send it as an attribute of the span, event or record`,
+      );
+}
+
 /** `found` has the caveats of all tables of an aggregation. */
 export function explainCaveats(
   found: ReadonlySet<string>,
   { by = [], measures }: { readonly by?: readonly string[]; readonly measures: readonly SpanMeasure[] },
 ): CaveatWarning[] {
   const warnings: CaveatWarning[] = [];
-  if (found.has(caveats.differingCopies))
-    warnings.push({
-      message: 'Some spans may have been sent more than once with different contents. Each version is counted.',
-      affects: () => true,
-    });
   const omission = found.values().find((caveat) => caveat.startsWith(omittedRecordsPrefix));
   if (omission !== undefined)
     warnings.push({ message: describeSharedSpanId(omission.slice(omittedRecordsPrefix.length)), affects: () => true });
@@ -126,11 +137,6 @@ export function explainCaveats(
     if (found.has(toRootOperandCaveat(name)))
       warnings.push({
         message: `No span has a number named ${name}, and only keys can read the root span: measure the root spans instead, for example sum(${name.slice(name.indexOf('.') + 1)}) with the query {root} {CONDITION}.`,
-        affects: readsNumbers,
-      });
-    if (found.has(toMapArrayCaveat(name)))
-      warnings.push({
-        message: `Some values of ${name} are in an array of maps, so each counts under the keys and conditions of all its elements: send the elements as events or log records.`,
         affects: readsNumbers,
       });
   }

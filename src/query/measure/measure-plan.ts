@@ -157,6 +157,10 @@ export const listRootKeys = (plan: MeasurePlan): { readonly key: GroupKey; reado
     return rootKey === null ? [] : { key, rootKey };
   });
 
+/** Returns the attributes of each amount, in order of precedence. */
+export const listAmountAttributes = ({ numbers }: MeasurePlan): (readonly string[])[] =>
+  numbers.flatMap(({ attributes }) => (attributes === null || attributes.length === 0 ? [] : [attributes]));
+
 export const measuresCost = ({ numbers }: MeasurePlan): boolean =>
   numbers.some(({ operand }) => operand === costOperand);
 

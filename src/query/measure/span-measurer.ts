@@ -83,6 +83,7 @@ export class SpanMeasurer {
         plan,
         condition ?? fromPortableCondition(plan.amountCondition),
         plan.keys.map((key) => createGroupValueReader(key, readRoot)),
+        (operand) => void table.caveats.add(toMapArrayCaveat(operand)),
       );
   }
 
@@ -95,8 +96,6 @@ export class SpanMeasurer {
     const step = findGridStep(grid, startNs);
     const paired = this.#pairing?.pair(scope, bytes, fields) ?? null;
     const isMatch = this.#pairing?.isMatch(scope, bytes, fields) ?? true;
-    for (const operand of this.#pairing?.listUnpairedOperands(scope, bytes, fields) ?? [])
-      table.caveats.add(toMapArrayCaveat(operand));
     if (isMatch) {
       const keyValues = this.#readKeys.map((read) => read(scope, bytes, fields));
       const rows = table.openRows(keyValues, step);

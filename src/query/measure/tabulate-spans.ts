@@ -9,17 +9,15 @@ import { type Aggregated, aggregateRollups } from '../aggregators/aggregate.ts';
 import { getMaxDuplicates } from '../count-bounds.ts';
 import { mergeProgress } from '../merge.ts';
 import { requireArchiveSupport } from '../archive-support.ts';
-import { compileSpanCondition } from '../filter/span-matcher.ts';
 import { RootValues } from '../join/root-values.ts';
 import { scanMatchingSpans } from '../join/scan-matching-spans.ts';
 import { selectKeyRecords } from '../language/group-key.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../language/query-rewrites.ts';
 import { combineOperands, type SpanCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
-import { hasDifferingCopies, mayMatchDifferingCopies } from '../scan/differing-copies.ts';
+import { DisputeFinder } from '../scan/disputed-versions.ts';
 import { computeCompleteFromMs } from '../rollups/rollups.ts';
 import { scanDistinctSpans } from '../scan/span-scan.ts';
-import type { SpanSlice } from '../spans/span-slice.ts';
 import { listStepStartsMs } from '../time/step-grid.ts';
 import { computeCoveringStepMs, createStepsWithin } from '../time/time-steps.ts';
 import type { SearchOptions } from '../search/search.ts';
@@ -28,6 +26,7 @@ import { widenQuery } from './amounts/amount-conditions.ts';
 import { caveats, createHashDescriber, toOmittedRecordsCaveat } from './caveats.ts';
 import { canMeasureRollups, MeasureAggregator } from './measure-aggregator.ts';
 import {
+  listAmountAttributes,
   listPlanKeys,
   listRootKeys,
   type MeasurePlan,
@@ -52,7 +51,7 @@ export interface Tabulation {
   readonly maxDuplicates: number;
   /** After a timeout, spans that start before this time may be missing. Otherwise 0. */
   readonly completeFromMs: number;
-  /** Reports the partly expired traces that a join had to omit. */
+  /** Reports the partly expired traces that a join had to omit, and disputed amounts. */
   readonly gaps?: readonly Gap[];
 }
 
@@ -85,13 +84,7 @@ export async function tabulateSpans(view: SearchOptions, query: TabulationReques
       releaseAndThrow(table),
     );
   }
-  const { table } = tabulation;
-  table.settle();
-  // A gateway finds such copies in the traces that it reads, and a ranking is followed by another pass.
-  const checksCopies = view.remote === undefined && plan.groupPartition === null && table.spanCount > 0;
-  const condition = getPrimarySpanCondition(query.traces);
-  if (checksCopies && (await mayMatchDifferingCopies(view, condition, query.time).catch(releaseAndThrow(table))))
-    table.caveats.add(caveats.differingCopies);
+  tabulation.table.settle();
   return tabulation;
 }
 
@@ -151,16 +144,14 @@ async function scanIntoTable(
       ? measuredRecords
       : combineOperands('or', [measuredRecords, condition]);
   const sink = new MeasureSink(table, { condition, roots, isCached: query.isCached });
-  const matcher = view.remote && compileSpanCondition(condition);
-  function* onTrace(spans: readonly SpanSlice[]): Generator<void, void, void> {
-    if (matcher !== undefined && (yield* hasDifferingCopies(spans, matcher, time)))
-      table.caveats.add(caveats.differingCopies);
-  }
+  const disputes = new DisputeFinder({ traces, time, amounts: listAmountAttributes(plan) });
+  const { formatAmounts } = disputes;
+  const onTrace = disputes.checkTrace.bind(disputes);
   const end =
     hasOnlySpanConditions(traces) && roots === undefined && view.remote === undefined
       ? {
           ...(await scanDistinctSpans(
-            { condition: getPrimarySpanCondition(traces), time, visitedRecords },
+            { condition: getPrimarySpanCondition(traces), time, visitedRecords, formatAmounts },
             view,
             sink,
             isDone,
@@ -168,13 +159,14 @@ async function scanIntoTable(
           gaps: [],
         }
       : await scanMatchingSpans({ traces, time, visitedRecords, roots, onTrace }, view, sink, isDone);
-  if ('hasDifferingCopies' in end && end.hasDifferingCopies) table.caveats.add(caveats.differingCopies);
+  disputes.report(end.disputedTraceId);
+  if (!isDone()) await disputes.checkLogs(view);
   const cost = measuresCost(plan) ? await tabulateCost(view, query, table, { estimateCost, roots }) : null;
   return {
     table,
     maxDuplicates: Math.min(end.maxCopies, table.spanCount),
     completeFromMs: toCompleteFromMs(mergeProgress([end.searchedToNs, cost?.searchedToNs ?? null])),
-    gaps: mergeGaps(end.gaps, cost?.gaps ?? []),
+    gaps: mergeGaps(end.gaps, disputes.gaps, cost?.gaps ?? []),
   };
 }
 
@@ -197,7 +189,9 @@ function createRootValues(table: MeasureTable): RootValues | undefined {
 
 /** Selects the log records that have any attribute which the plan reads. */
 export function selectMeasuredRecords(plan: MeasurePlan): SpanCondition | undefined {
-  const amounts = plan.numbers.flatMap(({ attributes }) => attributes ?? []).map((attribute) => ({ attribute }));
+  const amounts = listAmountAttributes(plan)
+    .flat()
+    .map((attribute) => ({ attribute }));
   return selectKeyRecords([...listPlanKeys(plan), ...amounts]);
 }
 

@@ -1,9 +1,6 @@
 /** Applies duplicate marks to a scan, so that it visits a resent span once (rule S7 in docs/protocol.md). */
-import { sortAttributes } from '../../otlp/attribute-order.ts';
-import { decodeLatin1 } from '../../otlp/encoded-fields.ts';
-import { span as spanSchema } from '../../otlp/schema.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
-import { computeSpanIdentity, sortScopeAttributes } from '../../otlp/trace-merge.ts';
+import { hashSpanContents } from '../../otlp/span-versions.ts';
 import { BoundedCache } from '../../platform/bounded-cache.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
@@ -28,11 +25,13 @@ export class DuplicateFilter {
    * does, so only copies from the same writer are hidden. That is exact if the condition selects one writer.
    */
   readonly #writers: 'ignored' | 'one' | 'several';
+  readonly #keepsVersions: boolean;
   readonly #states = new Map<ViewWindow, WindowState>();
   readonly #joinedMatches = new Set<string>();
   readonly #recentMarks = new BoundedCache<WindowState, ReturnType<WindowState['readMarks']>>(maxWindowsWithMarks);
 
-  constructor(condition: SpanCondition) {
+  constructor(condition: SpanCondition, { keepsVersions = false }: { readonly keepsVersions?: boolean | undefined }) {
+    this.#keepsVersions = keepsVersions;
     this.#writers = !readsWriter(condition) ? 'ignored' : selectsOneWriter(condition) ? 'one' : 'several';
   }
 
@@ -42,11 +41,7 @@ export class DuplicateFilter {
     const { counts, ...duplicates } = await window.readDuplicates();
     const reroutedByBlock = new Map<LogIndex, number>();
     for (const { block, spanCount } of window.reroutedSpans) addToCount(reroutedByBlock, block, spanCount);
-    const countsByBlock = new Map(
-      counts
-        .filter(({ markCount, uncertainCount }) => markCount + uncertainCount > 0)
-        .map((blockCounts) => [blockCounts.block, blockCounts]),
-    );
+    const countsByBlock = new Map(counts.map((blockCounts) => [blockCounts.block, blockCounts]));
     this.#states.set(window, { ...duplicates, countsByBlock, reroutedByBlock });
   }
 
@@ -56,12 +51,8 @@ export class DuplicateFilter {
    */
   addJoinedMatch(scope: BlockScope, bytes: Buffer, { start, end }: SpanFields): boolean {
     if (this.#writers !== 'one') return true;
-    const identity = computeSpanIdentity(
-      sortScopeAttributes(scope),
-      sortAttributes(spanSchema, bytes.subarray(start, end)),
-    );
     const { size } = this.#joinedMatches;
-    return this.#joinedMatches.add(decodeLatin1(identity)).size > size;
+    return this.#joinedMatches.add(hashSpanContents(scope, bytes.subarray(start, end))).size > size;
   }
 
   #getState(window: ViewWindow): WindowState {
@@ -99,13 +90,13 @@ export class DuplicateFilter {
   }
 
   listMarkedBlocks(blocks: readonly CandidateBlock[]): MarkedBlock[] {
-    const isPerWriter = this.#writers !== 'ignored';
+    const rules = { isPerWriter: this.#writers !== 'ignored', keepsVersions: this.#keepsVersions };
     return blocks
       .filter((block) => this.countMarks(block) > 0)
       .map((block) => {
         const { version, expiredThrough, onMarksApplied } = this.#getState(block.window);
         onMarksApplied?.();
-        return { index: block.index, version: `${this.countMarks(block)} ${version}`, expiredThrough, isPerWriter };
+        return { index: block.index, version: `${this.countMarks(block)} ${version}`, expiredThrough, ...rules };
       });
   }
 

@@ -98,7 +98,7 @@ async function rankTraces({ traces, time }: OrderRequest, traceCount: number, is
     addSpan: (_, bytes, { traceIdOffset, durationNs }) => ranking.addSpan(bytes, traceIdOffset, durationNs),
   };
   const { searchedToNs, gaps } = isJoined
-    ? await scanMatchingSpans({ traces, time }, view, sink)
+    ? await scanMatchingSpans({ traces, time, keepsVersions: true }, view, sink)
     : { ...(await scanSpans({ condition: getPrimarySpanCondition(traces), time }, view, sink)), gaps: [] };
   return { traces: ranking.list(), isTruncated: searchedToNs !== null, gaps };
 }

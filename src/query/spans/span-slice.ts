@@ -14,7 +14,15 @@ export interface SpanSlice {
   readonly bytes: Buffer;
   readonly start: number;
   readonly end: number;
+  /** Set in a whole trace if aggregations count another version of the span (see span-versions.ts). */
+  readonly isSuperseded?: true;
 }
+
+/** The result is equal for spans that have the same amounts. */
+export type AmountFormatter = (scope: BlockScope, bytes: Buffer, fields: SpanFields) => string;
+
+export const omitSuperseded = (spans: readonly SpanSlice[]): SpanSlice[] =>
+  spans.filter(({ isSuperseded }) => isSuperseded !== true);
 
 const spansPerYield = 64;
 

@@ -39,16 +39,17 @@ interface MarkColumn extends Column {
   readonly slots: Uint32Array;
   readonly originals: Float64Array;
   readonly originalsOfWriter: Float64Array;
+  readonly supersededBy: Float64Array;
 }
 
-/** Returns the slots of the spans that have an earlier copy which has not expired. */
+/** Returns the slots of the spans that have an earlier copy, or a superseding version, which has not expired. */
 export function* findCopies(
   reader: SegmentReader,
   blocks: readonly MarkedBlock[],
   readMarks: (index: LogIndex) => Promise<BlockMarks['marks']>,
 ): WaitingJob<number[]> {
   const copies: number[] = [];
-  for (const { index, version, expiredThrough, isPerWriter } of blocks) {
+  for (const { index, version, expiredThrough, isPerWriter, keepsVersions } of blocks) {
     const column = yield* reader.read({
       key: `marks ${index} ${version}`,
       *build(pack) {
@@ -56,8 +57,10 @@ export function* findCopies(
       },
     });
     const originals = isPerWriter ? column.originalsOfWriter : column.originals;
-    for (let mark = 0; mark < originals.length; mark += 1)
-      if ((originals[mark] as number) > expiredThrough) copies.push(column.slots[mark] as number);
+    for (let mark = 0; mark < originals.length; mark += 1) {
+      const isSuperseded = !keepsVersions && (column.supersededBy[mark] as number) > expiredThrough;
+      if (isSuperseded || (originals[mark] as number) > expiredThrough) copies.push(column.slots[mark] as number);
+    }
   }
   return copies;
 }
@@ -75,5 +78,12 @@ function locateMarks(pack: Pack, index: LogIndex, marks: BlockMarks['marks']): M
   const slots = Uint32Array.from(located, ({ key, ordinal }) => slotsByKey.get(key)?.[ordinal] as number);
   const originals = Float64Array.from(located, ({ original }) => original);
   const originalsOfWriter = Float64Array.from(located, ({ originalOfWriter }) => originalOfWriter);
-  return { slots, originals, originalsOfWriter, memoryBytes: slots.byteLength + 2 * originals.byteLength };
+  const supersededBy = Float64Array.from(located, (mark) => mark.supersededBy);
+  return {
+    slots,
+    originals,
+    originalsOfWriter,
+    supersededBy,
+    memoryBytes: slots.byteLength + 3 * originals.byteLength,
+  };
 }

@@ -49,6 +49,8 @@ export interface MarkedBlock {
   readonly expiredThrough: number;
   /** Whether only an original from the same writer counts. */
   readonly isPerWriter: boolean;
+  /** Whether only copies are hidden, and not superseded versions. */
+  readonly keepsVersions: boolean;
 }
 
 export interface TaskSegment extends SegmentIdentity {

@@ -16,6 +16,7 @@ import { asIndex, emptyLog, type Entry, type LogIndex } from '../../raft/types.t
 import { BlockReader } from '../../store/blocks/block-reader.ts';
 import { isEmptyRange, type TimeRange } from '../../store/blocks/block-summary.ts';
 import { DuplicateFinder, type DuplicateSource } from '../../store/index/duplicate-finder.ts';
+import { linkCompletions } from '../../store/index/duplicate-marks.ts';
 import type { SearchableWindow } from '../../store/index/searchable-window.ts';
 import type { TraceIndexer } from '../../store/index/trace-indexer.ts';
 import { type BlockLog, NotInLogError } from '../../store/log/block-log.ts';
@@ -51,7 +52,7 @@ interface Waiter {
 }
 
 /** Short queries wait for this many windows, and not for a longer backfill. */
-const maxAwaitedWindows = 16;
+export const maxAwaitedWindows = 16;
 /** The backfill takes the newest run of windows first. A finder is efficient only within a run, in log order. */
 const backfillRunWindows = 64;
 /** A corrupt entry is read this many times, so that a peer can repair it, before its spans count as uncertain. */
@@ -220,9 +221,11 @@ export class DuplicateMarker {
   }
 
   *#mark({ last, duplicates }: SearchableWindow, finder: DuplicateFinder): WaitingJob<void> {
+    let windows: readonly SearchableWindow[] | undefined;
     while (finder.next <= last) {
       const blockMarks = yield* finder.mark();
       duplicates.add(blockMarks);
+      if (blockMarks.completedSpans.length > 0) linkCompletions((windows ??= this.#listWindows()), blockMarks);
       this.#releaseWaiters();
       if (blockMarks.uncertainCount === Infinity) {
         // The finders lack the keys of this block. New ones search it through the index.

@@ -68,8 +68,8 @@ export async function evaluateLateTriggers(
     operands: [condition, { kind: 'duration', operator, ns: BigInt(shortSpanMs) * nsPerMs }],
   });
   const scans = {
-    all: new SpanScan(view, condition, time, { isDistinct: true }),
-    long: new SpanScan(view, withDuration('>'), time, { isDistinct: true }),
+    all: new SpanScan(view, condition, time, { isDistinct: true, keepsVersions: true }),
+    long: new SpanScan(view, withDuration('>'), time, { isDistinct: true, keepsVersions: true }),
   };
   const delayMs = Math.max(rule.afterMs, minDelayMs);
   const timedOut = (): LateTriggers => ({
@@ -107,7 +107,7 @@ export async function evaluateLateTriggers(
     }
   }
   if (importedWindows.length === 0) return result;
-  const selection = { condition: withDuration('<='), time, isDistinct: true };
+  const selection = { condition: withDuration('<='), time, isDistinct: true, keepsVersions: true };
   const importedView: ReadView = {
     ...view,
     windows: (range, contents) => (contents === 'records' ? view.windows(range, contents) : importedWindows),
@@ -137,7 +137,7 @@ export async function evaluateLateTriggers(
     for (const { index } of await view.findBlocks(Buffer.from(traceId, 'hex'))) indexes.add(index);
   }
   const sortedIndexes = [...indexes].toSorted((a, b) => a - b);
-  const firingScan = new SpanScan(view, selection.condition, time, { isDistinct: true });
+  const firingScan = new SpanScan(view, selection.condition, time, { isDistinct: true, keepsVersions: true });
   for (const window of importedWindows.filter(({ first, last }) => hasIndexInRange(sortedIndexes, first, last))) {
     if (getRemainingMs() <= 0) return timedOut();
     const blocks = await firingScan.findCandidates(window, (index) => indexes.has(index));

@@ -111,7 +111,7 @@ export class MissedSpans {
     if (lastIndex <= afterIndex || time.toMs <= 0) return true;
     if (!shouldContinue()) return false;
     const view = { ...log.view, visibility: log.view.visibility.narrowToTenant(this.#rule.tenant) };
-    const scan = new SpanScan(view, spans, toTimeRangeNs(time), { isDistinct: true });
+    const scan = new SpanScan(view, spans, toTimeRangeNs(time), { isDistinct: true, keepsVersions: true });
     for (const window of log.listWindows('spans', afterIndex, lastIndex)) {
       const blocks = (await scan.findCandidates(window)).filter(
         ({ index }) => index > afterIndex && index <= lastIndex,

@@ -102,7 +102,7 @@ async function measureGroups(rule: ThresholdRule, request: WindowRequest): Promi
     const hasTooFew = needsMinCount(measure) && measuredCount < rule.minCount;
     if (hasTooFew) return { details: {}, outcome: isComplete ? 'no-data' : 'unknown' };
     const [low, high] = findBounds(rule, result, row).map((bound) => exceeds(bound, rule));
-    // Differing copies of a span, or a changed hash key, can only have inflated an increasing measure.
+    // A changed hash key can only have inflated an increasing measure.
     const mayHideAlert = hasDoubtfulValues && !(isIncreasing(measure) && rule.operator.startsWith('>'));
     const isUnread = 'operand' in measure && row.spans > 0 && (measuredCount === 0 || unreadable === total.spans);
     const outcome =

@@ -8,11 +8,19 @@ import { createMutex, type Limiter } from '../../platform/semaphore.ts';
 import { runWaitingJob, type WaitingJob, waitFor } from '../../platform/waiting-job.ts';
 import type { PinnedLog, ReadView, ViewDuplicates } from '../../query/read-view.ts';
 import { openBlock } from '../../query/spans/block-cache.ts';
-import { asIndex, type LogIndex } from '../../raft/types.ts';
-import type { DuplicateMarker } from '../../replication/maintenance/duplicate-marker.ts';
+import { asIndex, emptyLog, type LogIndex } from '../../raft/types.ts';
+import { type DuplicateMarker, maxAwaitedWindows } from '../../replication/maintenance/duplicate-marker.ts';
 import type { SpanTimes } from '../../store/blocks/block-summary.ts';
 import { DuplicateFinder, type DuplicateSource } from '../../store/index/duplicate-finder.ts';
-import { WindowDuplicates } from '../../store/index/duplicate-marks.ts';
+import {
+  type BlockMarks,
+  type Completion,
+  type DuplicateCounts,
+  findWindowOf,
+  listCompletions,
+  noMarks,
+  WindowDuplicates,
+} from '../../store/index/duplicate-marks.ts';
 import { listStartRanges } from '../../store/index/far-runs.ts';
 import type { SearchableWindow } from '../../store/index/searchable-window.ts';
 import { PackedBlock } from '../../store/packs/packed-block.ts';
@@ -39,12 +47,12 @@ interface RaftDuplicateOptions {
 
 /** Must be called as the log is pinned. */
 export function createRaftDuplicateReader(
-  { windows, afterIndex }: Log,
+  { windows, afterIndex, lastIndex }: Log,
   { marker, limiter, getDeadlineMs, awaitsBackfill, getBase }: RaftDuplicateOptions,
 ): PinnedLog['readDuplicates'] {
-  const markedWhenPinned = new Map<SearchableWindow['duplicates'], number>();
-  for (const { duplicates, last } of windows)
-    if (duplicates.markedThrough < last) markedWhenPinned.set(duplicates, duplicates.markedThrough);
+  const unmarked = windows.filter(({ duplicates, last }) => duplicates.markedThrough < last);
+  const markedWhenPinned = new Map(unmarked.map(({ duplicates }) => [duplicates, duplicates.markedThrough]));
+  const newestUnmarked = unmarked.slice(-maxAwaitedWindows);
 
   /** The marker does not search the entries that have expired since, but the view still counts them. */
   const mayCopyExpiredSpan = ({ times }: SearchableWindow): boolean => {
@@ -53,18 +61,73 @@ export function createRaftDuplicateReader(
   };
 
   return async (window) => {
-    const { duplicates, last, readDuplicateMarks } = window;
-    if (duplicates.markedThrough < last) await marker.waitUntilMarked(window, getDeadlineMs(), awaitsBackfill);
+    const { duplicates, last, times, readDuplicateMarks } = window;
+    // A later window can have the finished versions of its spans.
+    const laterWindows = newestUnmarked.filter((other) => other.first > last && shareStartTime(times, other.times));
+    for (const awaited of [window, ...laterWindows])
+      if (awaited.duplicates.markedThrough < awaited.last)
+        await marker.waitUntilMarked(awaited, getDeadlineMs(), awaitsBackfill);
     const pinned = markedWhenPinned.get(duplicates);
-    return {
+    const own = {
       markedThrough: pinned !== undefined && mayCopyExpiredSpan(window) ? pinned : duplicates.markedThrough,
       counts: duplicates.counts,
       expiredThrough: afterIndex,
       version: '',
       readMarks: () => readDuplicateMarks(limiter),
     };
+    const completions = duplicates.completions.filter(({ laterBlock }) => laterBlock <= lastIndex);
+    return addCompletions(own, completions, async () => {
+      const sources = new Set(completions.flatMap(({ laterBlock }) => findWindowOf(windows, laterBlock) ?? []));
+      const lists = await Promise.all(Array.from(sources, (source) => source.readDuplicateMarks(limiter)));
+      return lists.flatMap((blocks) => blocks ?? []);
+    });
   };
 }
+
+/** Gives the unfinished spans of a window the marks that later blocks have for them. */
+function addCompletions(
+  duplicates: ViewDuplicates,
+  completions: readonly Completion[],
+  readLaterMarks: () => Promise<readonly BlockMarks[]>,
+): ViewDuplicates {
+  if (completions.length === 0) return duplicates;
+  const countsByBlock = new Map<LogIndex, DuplicateCounts>(duplicates.counts.map((counts) => [counts.block, counts]));
+  for (const { block, spanCount } of completions) {
+    const counts = countsByBlock.get(block) ?? { block, markCount: 0, uncertainCount: 0, hasDisputes: false };
+    countsByBlock.set(block, { ...counts, markCount: counts.markCount + spanCount });
+  }
+  const readMarks = async (): Promise<BlockMarks[] | null> => {
+    const own = await duplicates.readMarks();
+    if (own === null) return null;
+    const blocks = new Map(own.map((marked) => [marked.block, { ...marked, marks: [...marked.marks] }]));
+    const laterBlocks = new Set(completions.map(({ laterBlock }) => laterBlock));
+    const unmarked = { original: emptyLog.index, originalOfWriter: emptyLog.index, isDisputed: false };
+    for (const { block: supersededBy, completedSpans } of await readLaterMarks())
+      for (const { block, key, ordinal } of laterBlocks.has(supersededBy) ? completedSpans : [])
+        if (countsByBlock.has(block))
+          blocks
+            .getOrInsertComputed(block, () => ({ ...noMarks, block, marks: [] }))
+            .marks.push({ ...unmarked, key, ordinal, supersededBy });
+    return [...blocks.values()];
+  };
+  return { ...duplicates, counts: [...countsByBlock.values()], readMarks };
+}
+
+/** The duplicates of the local log, whose blocks can also complete spans of the Raft log. */
+export interface LocalDuplicates extends ViewDuplicates {
+  readonly extendRaftWindow: (window: SearchableWindow, duplicates: ViewDuplicates) => ViewDuplicates;
+}
+
+/** Returns a reader that also applies the marks of the local log, if that can have versions of a window's spans. */
+export const withLocalMarks =
+  (read: PinnedLog['readDuplicates'], localLog: Log, readLocal: () => Promise<LocalDuplicates>) =>
+  async (window: SearchableWindow): Promise<ViewDuplicates> => {
+    const duplicates = await read(window);
+    const isAffected = localLog.windows.some(
+      ({ last, times }) => last > localLog.afterIndex && shareStartTime(window.times, times),
+    );
+    return isAffected ? (await readLocal()).extendRaftWindow(window, duplicates) : duplicates;
+  };
 
 const shareStartTime = (a: SpanTimes, b: SpanTimes): boolean =>
   listStartRanges(a).some((x) => listStartRanges(b).some((y) => x.min <= y.max && y.min <= x.max));
@@ -76,6 +139,8 @@ type Platform = Pick<ReadView, 'clock' | 'codec' | 'executor'>;
 class LocalMarks {
   readonly version: string;
   readonly duplicates: WindowDuplicates;
+  /** The blocks that have completed spans, with the indexes that they have after the Raft log. */
+  readonly #completingBlocks: BlockMarks[] = [];
   /** The distance from the index of a local block to its index after the Raft log. */
   readonly #offset: number;
   readonly #finder: DuplicateFinder;
@@ -134,10 +199,35 @@ class LocalMarks {
   *extend(raftLog: Log, localLog: Log, deadlineMs: number): WaitingJob<void> {
     this.#logs = { raftLog, localLog };
     while (this.duplicates.markedThrough < localLog.lastIndex) {
-      const { block, ...marks } = yield* this.#finder.mark();
-      this.duplicates.add({ block: asIndex(block - this.#offset), ...marks });
+      const marks = yield* this.#finder.mark();
+      this.duplicates.add({ ...marks, block: asIndex(marks.block - this.#offset) });
+      if (marks.completedSpans.length > 0) this.#completingBlocks.push(marks);
       if (this.#platform.clock.monotonicMs() >= deadlineMs) return;
     }
+  }
+
+  /** Describes the marks so far, for the view that has just extended them. */
+  toViewDuplicates(): LocalDuplicates {
+    const { version } = this;
+    const { markedThrough, counts, unwrittenMarks } = this.duplicates;
+    const { raftLog, localLog } = this.#logs;
+    const blocks = this.#completingBlocks.filter(({ block }) => block - this.#offset <= localLog.lastIndex);
+    const localBlocks = blocks.map((marks) => ({
+      ...marks,
+      completedSpans: marks.completedSpans
+        .filter(({ block }) => block > raftLog.lastIndex)
+        .map((span) => ({ ...span, block: asIndex(span.block - this.#offset) })),
+    }));
+    const raftCompletions = blocks.flatMap(listCompletions).filter(({ block }) => block <= raftLog.lastIndex);
+    const own = { markedThrough, counts, expiredThrough: 0, version, readMarks: async () => unwrittenMarks };
+    return {
+      ...addCompletions(own, localBlocks.flatMap(listCompletions), async () => localBlocks),
+      extendRaftWindow({ first, last }, duplicates) {
+        const completions = raftCompletions.filter(({ block }) => block >= first && block <= last);
+        if (completions.length === 0) return duplicates;
+        return addCompletions({ ...duplicates, version }, completions, async () => blocks);
+      },
+    };
   }
 }
 
@@ -146,7 +236,7 @@ export class LocalDuplicateResolver {
   #marks: LocalMarks | null = null;
   readonly #withLock = createMutex();
 
-  resolve(raftLog: Log, localLog: Log, platform: Platform, deadlineMs: number): Promise<ViewDuplicates> {
+  resolve(raftLog: Log, localLog: Log, platform: Platform, deadlineMs: number): Promise<LocalDuplicates> {
     const version = [localLog.name, localLog.afterIndex, raftLog.afterIndex, raftLog.lastIndex].join();
     return this.#withLock(async () => {
       const marks =
@@ -155,8 +245,7 @@ export class LocalDuplicateResolver {
       this.#marks = null;
       await runWaitingJob(platform.executor, marks.extend(raftLog, localLog, deadlineMs));
       this.#marks = marks;
-      const { markedThrough, counts, unwrittenMarks } = marks.duplicates;
-      return { markedThrough, counts, expiredThrough: 0, version, readMarks: async () => unwrittenMarks };
+      return marks.toViewDuplicates();
     });
   }
 }

@@ -14,7 +14,7 @@ import {
   timesKey,
   windowKey,
 } from './index-records.ts';
-import { areMarksOutdated, type BlockMarks, decodeDuplicateMarks, WindowDuplicates } from './duplicate-marks.ts';
+import { type BlockMarks, decodeDuplicateMarks, linkCompletions, WindowDuplicates } from './duplicate-marks.ts';
 import { decodeReroutedSpans, type ReroutedSpans } from './rerouted-spans.ts';
 import { getLastWindowInGroup } from './trace-signatures.ts';
 import type { IndexStore } from './index-store.ts';
@@ -36,11 +36,10 @@ export async function loadWindows(store: IndexStore, firstWindow: number, lastWi
       if (record === undefined) throw new CorruptionError(`index window ${windowNumber}`, 'record is missing');
       const window = StoredWindow.decode(windowNumber, record, records[count + offset], records[2 * count + offset]);
       if (hasReroutedSpans(record)) window.reroutedSpans = await loadReroutedSpans(store, windowNumber);
-      // The marks are written later than the window, and are computed again if they are missing or outdated.
+      // The marks are written later than the window, and are computed again if they are missing.
       const marksRecord = records[3 * count + offset];
       const marks = marksRecord && decodeMarksRecord(windowNumber, marksRecord);
-      if (marks !== undefined && !areMarksOutdated(marks))
-        window.duplicates = WindowDuplicates.fromStored(window.last, marks);
+      if (marks !== undefined) window.duplicates = WindowDuplicates.fromStored(window.last, marks);
       const groupEnd = getLastWindowInGroup(windowNumber);
       if (groupEnd !== signatureGroup.last)
         signatureGroup = { last: groupEnd, hasSignatures: await store.has(signaturesKey(groupEnd, 0)) };
@@ -51,6 +50,7 @@ export async function loadWindows(store: IndexStore, firstWindow: number, lastWi
         throw new CorruptionError(`index window ${window.number}`, 'not contiguous with the previous window');
       }
       windows.push(window);
+      for (const blockMarks of marks ?? []) linkCompletions(windows, blockMarks);
     }
   }
   return windows;

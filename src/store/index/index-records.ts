@@ -79,8 +79,11 @@ export const filterKey = (window: number, shard: number): Uint8Array => encodeKe
 export const rollupsKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 4);
 /** The key of the list of the window's spans that another cell may also have. */
 export const reroutedSpansKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 5);
-/** The key of the window's duplicate marks. Suffix 6 is not free: versions before 1.0 list recent exports under it. */
-export const duplicatesKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 9);
+/**
+ * The key of the window's duplicate marks. Two suffixes are not free: versions before 1.0 list recent exports under 6,
+ * and releases up to 1.2.0 store marks under 9 that lack the superseded versions, so such windows are marked again.
+ */
+export const duplicatesKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 11);
 /** The key of the hourly rollups for the hour that ends with this window. */
 export const hourlyRollupsKey = (window: number): Uint8Array => encodeKey(window, recordKinds.window, 7);
 /** The key of one bucket of the trace signatures, for the group of windows that ends with this window. */

@@ -1,5 +1,5 @@
 /**
- * Determines which older index windows can hold a copy of a span, from its start time and its key.
+ * Determines which older index windows can hold a version of a span, from its start time and its ID key.
  *
  * A few spans from a fast clock make a window cover the start times of all spans that arrive later. Once a window has
  * caused many lookups, it is therefore *narrowed*: the keys of its outliers are loaded, and its time ranges are cut to
@@ -36,6 +36,8 @@ interface OlderRange extends Interval {
 
 /** The index stores times in ms, which can be off by one. */
 const timeMarginMs = 2;
+/** Versions start in the same microsecond, and a double rounds their times. */
+const versionMarginNs = 2_000;
 const lookupsBeforeNarrowing = 512;
 /** About 10 MB. When the table is full, it is cleared, and the windows that still matter are narrowed again. */
 const maxOutliers = 2 ** 18;
@@ -86,7 +88,7 @@ export class OlderWindows {
     [this.#before, this.#windowsByFirst, this.#ranges] = [before, windows, new IntervalTree(ranges)];
   }
 
-  /** Calls `predicate` at least once for each window that may have a copy, until it returns true. */
+  /** Calls `predicate` at least once for each window that may have a version, until it returns true. */
   some(key: number, startNs: number, predicate: (window: OlderWindow) => boolean): boolean {
     if (this.#outliers.size > 0 && this.#outliers.get(key)?.some(predicate) === true) return true;
     return this.#ranges.some(
@@ -103,7 +105,7 @@ export class OlderWindows {
 
   /** Returns the number of spans that were read. A window that cannot be read whole keeps its ranges. */
   *narrow(window: OlderWindow): WaitingJob<number> {
-    const blocks: Pick<KeyedBlock, 'keys' | 'startsNs'>[] = [];
+    const blocks: Pick<KeyedBlock, 'idKeys' | 'startsNs'>[] = [];
     const allStartsNs: number[] = [];
     let readCount = 0;
     window.core = everyStart;
@@ -111,20 +113,20 @@ export class OlderWindows {
       const block = yield* this.#source.readKeys(index);
       if (block === 'unreadable' || readCount > maxNarrowedSpans) return readCount;
       if (block === null) continue;
-      const { keys, startsNs } = block;
-      blocks.push({ keys, startsNs });
-      readCount += keys.length;
-      for (const [position, key] of keys.entries()) if (key !== noKey) allStartsNs.push(startsNs[position] as number);
+      const { idKeys, startsNs } = block;
+      blocks.push({ idKeys, startsNs });
+      readCount += idKeys.length;
+      for (const [position, key] of idKeys.entries()) if (key !== noKey) allStartsNs.push(startsNs[position] as number);
       yield;
     }
     const [fences, core, onlyWindow] = [computeFences(allStartsNs), { min: Infinity, max: -Infinity }, [window]];
-    for (const { keys, startsNs } of blocks) {
-      for (const [position, key] of keys.entries()) {
+    for (const { idKeys, startsNs } of blocks) {
+      for (const [position, key] of idKeys.entries()) {
         if (key === noKey) continue;
         const startNs = startsNs[position] as number;
         if (contains(fences, startNs)) {
-          core.min = Math.min(core.min, startNs);
-          core.max = Math.max(core.max, startNs);
+          core.min = Math.min(core.min, startNs - versionMarginNs);
+          core.max = Math.max(core.max, startNs + versionMarginNs);
           continue;
         }
         const windows = this.#outliers.get(key);

@@ -2,7 +2,8 @@
  * Span keys: 48-bit hashes of a span's tenant, IDs, start time and end time. Copies of a span have equal keys, so only
  * spans with equal keys need to be compared by content. Keys are stored in duplicate marks, so the hash must not change.
  *
- * An *ID key* omits the end time, so a span that was sent in progress shares it with its final version. It is not stored.
+ * An *ID key* omits the end time and the nanoseconds of the start, so all versions of a span share it (see
+ * span-versions.ts). It is not stored.
  */
 import { limits } from '../../common/limits.ts';
 import { KiB } from '../../common/units.ts';
@@ -22,6 +23,11 @@ import { toDataView } from '../record.ts';
 /** The key of a log record, which is deduplicated when it is joined to its span instead. */
 export const noKey = -1;
 
+export interface KeyedSpan {
+  readonly scope: BlockScope;
+  readonly bytes: Uint8Array;
+}
+
 /** The spans of a block, in stored order. */
 export interface KeyedBlock {
   readonly keys: readonly number[];
@@ -30,7 +36,7 @@ export interface KeyedBlock {
   /** Rounded to the precision of a double. */
   readonly startsNs: readonly number[];
 
-  readSpan(position: number): { readonly scope: BlockScope; readonly bytes: Uint8Array };
+  readSpan(position: number): KeyedSpan;
 }
 
 class KeyList {
@@ -53,13 +59,17 @@ class KeyList {
     const idHigh = spanId.view.getInt32(spanId.offset);
     const idLow = spanId.view.getInt32(spanId.offset + 4);
     // IDs can be counters, so every input must affect both words.
-    const first = mix32(mix32(mix32(fingerprint ^ idLow) ^ startLow) ^ idHigh);
+    const ids = mix32(fingerprint ^ idLow);
+    const first = mix32(mix32(ids ^ startLow) ^ idHigh);
     const second = mix32(
       mix32(mix32((fingerprint / 2 ** 32) ^ endLow) ^ idHigh ^ (tenantHash ?? 0)) + idLow + startLow,
     );
     this.keys.push(tenantHash === null ? noKey : (second >>> 16) * 2 ** 32 + mix32(first ^ second));
-    const idWord = mix32(mix32((fingerprint / 2 ** 32) ^ idHigh ^ (tenantHash ?? 0)) + idLow + startLow);
-    this.idKeys.push((idWord >>> 16) * 2 ** 32 + mix32(first ^ idWord));
+    // 2 ** 32 leaves a remainder of 296.
+    const truncatedLow = startLow - ((((startHigh >>> 0) % 1_000) * 296 + (startLow >>> 0)) % 1_000);
+    const idWord = mix32(mix32((fingerprint / 2 ** 32) ^ idHigh ^ (tenantHash ?? 0)) + idLow + truncatedLow);
+    const idKey = (idWord >>> 16) * 2 ** 32 + mix32(mix32(ids ^ truncatedLow) ^ idHigh ^ idWord);
+    this.idKeys.push(tenantHash === null ? noKey : idKey);
     this.fingerprints.push(fingerprint);
     this.startsNs.push(startHigh * 2 ** 32 + startLow);
   }
@@ -99,7 +109,7 @@ export function* readEntryKeys(block: BlockReader): Generator<void, KeyedBlock, 
     frameEnds.push(list.keys.length);
     yield;
   }
-  const spans: ReturnType<KeyedBlock['readSpan']>[] = [];
+  const spans: KeyedSpan[] = [];
   const readSpan: KeyedBlock['readSpan'] = (position) => {
     if (spans[position] === undefined) {
       const frame = frameEnds.findIndex((frameEnd) => frameEnd > position);
@@ -107,7 +117,7 @@ export function* readEntryKeys(block: BlockReader): Generator<void, KeyedBlock, 
       for (let next = frameEnds[frame - 1] ?? 0, cursor = new SpanCursor(raw, 0, end); cursor.next(); next += 1)
         spans[next] = { scope: getScope(scopes, cursor.scope), bytes: raw.subarray(cursor.start, cursor.end) };
     }
-    return spans[position] as ReturnType<KeyedBlock['readSpan']>;
+    return spans[position] as KeyedSpan;
   };
   return { keys: list.keys, idKeys: list.idKeys, fingerprints: list.fingerprints, startsNs: list.startsNs, readSpan };
 }

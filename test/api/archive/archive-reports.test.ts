@@ -21,6 +21,7 @@ const startMs = getFixtureStartMs(10);
 const range = { from: new Date(startMs - 11 * dayMs).toISOString(), to: new Date(startMs + 60_000).toISOString() };
 const otherTenant = { 'x-scope-orgid': 'other' };
 const revisingTenant = { 'x-scope-orgid': 'revising' };
+const versionedTenant = { 'x-scope-orgid': 'versioned' };
 const thirdTenant = { 'x-scope-orgid': 'third' };
 
 function pay(number: number, atMs = startMs + number * 1_000): JsonSpan {
@@ -47,15 +48,19 @@ beforeAll(async () => {
   await sendSpans(node.url, [pay(1), pay(2), pay(3), pay(4), browse]);
   await sendSpans(node.url, [pay(1), pay(50)], otherTenant);
   await sendSpans(node.url, [pay(1)], revisingTenant);
+  await sendSpans(node.url, [pay(1), ...[2, 3, 4].map((number) => ({ ...pay(number), endNs: 0n }))], versionedTenant);
   // These records precede and accompany their spans.
   await sendLogs(node.url, [fee(5), fee(2)]);
   await sendLogs(node.url, [fee(20)], thirdTenant);
-  firstRangeEnd = await waitUntilArchived(node, 11);
+  firstRangeEnd = await waitUntilArchived(node, 15);
   // A resent export, a span that is ten days late, and a record whose span is in the first file.
   await sendSpans(node.url, [pay(1), pay(2), pay(5), pay(6), pay(7, startMs - 10 * dayMs)]);
   await sendLogs(node.url, [fee(3), fee(2)]);
   await sendSpans(node.url, [{ ...pay(1), values: { amount: 99 } }], revisingTenant);
-  lastRangeEnd = await waitUntilArchived(node, 19);
+  // An import in microseconds, and the ends of two spans that were in progress.
+  const imported = { ...pay(1), startNs: toNs(startMs + 1_000) };
+  await sendSpans(node.url, [imported, pay(2), { ...pay(3), fields: { status: { code: 2 } } }], versionedTenant);
+  lastRangeEnd = await waitUntilArchived(node, 26);
 });
 afterAll(() => node.stop());
 
@@ -79,6 +84,7 @@ const revenue = 'q=service:payment&measure=count&measure=sum(amount)&by=currency
 const reports = [
   { query: revenue, rows: ['USD,4,16.4', 'EUR,3,12.3'] },
   { query: revenue, rows: ['EUR,1,50.1', 'USD,1,1.1'], headers: otherTenant },
+  { query: 'q=-error&measure=count&measure=sum(amount)', rows: ['3,7.3'], headers: versionedTenant },
   { query: 'measure=count&by=service', rows: ['payment,7', 'shop,1'] },
   { query: 'q=amount>2.5&measure=distinct(customer)&measure=max(amount)', rows: ['3,7.1'] },
   { query: 'q=fee=*&measure=count&measure=sum(fee)', rows: ['3,10'] },
@@ -104,9 +110,10 @@ describe.each([
       expect((await readRows(path, `${query}&${flag}`, headers)).toSorted()).toEqual(rows.toSorted());
   });
 
-  test('two versions of a span both count, and the sum is marked', async () => {
-    const text = await (await request('aggregate', 'measure=sum(amount)&archive=true', revisingTenant)).text();
-    for (const part of ['100.1', '"isApproximate":true']) expect(text).toContain(part);
+  test('of two finished versions, the first counts, and the result names their trace', async () => {
+    const response = await request('aggregate', 'measure=sum(amount)&archive=true', revisingTenant);
+    expect(await response.json()).toMatchObject({ total: { values: [1.1] }, isComplete: false });
+    expect(response.headers.get('quorate-gaps')).toBe(`disputed; trace=${deriveTraceId('pay-1')}`);
   });
 
   test('the aggregation is complete, and without the archive only while nothing has expired', async () => {

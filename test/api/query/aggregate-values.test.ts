@@ -62,13 +62,13 @@ test('a gateway adds the decimals of its cells exactly, and the table shows all 
   expect(formatAggregateRows(response, String)[1]).toEqual(['0.12345678']);
 });
 
-test('a gateway groups by a root span that is in another cell, and finds differing copies', async () => {
+test('a gateway groups by a root span that is in another cell, and counts one version of a span', async () => {
   const { groups } = await aggregate(cells.url, { q: 'service:pay', measure: 'sum(cents)', by: 'root.user.id' });
   expect(groups.map(({ key, values }) => [...key, ...values])).toEqual([
     ['u0', 5 * traceCount],
     ['u1', 5 * traceCount],
   ]);
-  expect((await aggregate(cells.url, { q: '{service:twice} {root}' })).measures[0]?.isApproximate).toBe(true);
+  expect((await aggregate(cells.url, { q: '{service:twice} {root}' })).total.values).toEqual([1]);
 });
 
 test('a column can show an attribute of the root span', async () => {

@@ -29,8 +29,8 @@ interface Row {
   readonly fields?: object;
 }
 
-/** `more-pages` is tested in trace-pages.test.ts, and `split-records` in split-aggregations.test.ts. */
-const table: Readonly<Record<Exclude<Gap['kind'], 'more-pages' | 'split-records'>, Row>> = {
+/** `more-pages` is tested in trace-pages.test.ts, `split-records` in split-aggregations.test.ts, and `disputed` in span-versions.test.ts. */
+const table: Readonly<Record<Exclude<Gap['kind'], 'more-pages' | 'split-records' | 'disputed'>, Row>> = {
   expired: {
     gap: { kind: 'expired' },
     warning: /has expired/,

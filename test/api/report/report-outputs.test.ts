@@ -8,6 +8,7 @@ import { text as readText } from 'node:stream/consumers';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { resolveOutputFormat } from '../../../src/cli/commands/trace/output-format.ts';
+import { formatAggregateCsv, formatAggregateRows } from '../../../src/common/aggregate-table.ts';
 import { exportFormats, readExportStream } from '../../../src/common/export-stream.ts';
 import { ndjsonContentType, readJsonLines } from '../../../src/common/query-stream.ts';
 import { dayMs, hourMs } from '../../../src/common/units.ts';
@@ -36,6 +37,10 @@ beforeAll(async () => {
     ),
     { ...createSpan('root', 'web', dayStartMs, { tags: toArray({ stringValue: 'new' }) }), trace: 'basket' },
     { ...createSpan('basket', 'basket', dayStartMs, { items: toArray(toMap('cents', one)) }), parent: 'root' },
+    createSpan('unset', 'labels', dayStartMs),
+    ...['', '(not set)', '"(not set)"', '(empty)', '(others)', '(total)'].map((stringValue) =>
+      createSpan(`label ${stringValue}`, 'labels', dayStartMs, { customer: { stringValue } }),
+    ),
     createSpan('order', 'orders', Date.parse('2025-10-26T01:30Z'), {
       order: { intValue: '1234567890123456789' },
       zip: { stringValue: '01234' },
@@ -126,6 +131,19 @@ describe.each(['node', 'gateway'] as const)('on a %s', (target) => {
       rows: 60,
       warnings: [expect.stringContaining('No row has 2 spans')],
     });
+  });
+
+  test('a value that looks like a label is quoted in every table', async () => {
+    const request = { q: 'service:labels', by: 'customer', ...day };
+    const expected = ['(not set)', '(empty)', '"(not set)"', '""(not set)""', '"(empty)"', '"(others)"', '"(total)"'];
+    const response = await fetchAggregate(getUrl(), request);
+    const tables = [
+      (await fetchExport(getUrl(), 'groups', request)).table,
+      (await fetchExport(getUrl(), 'groups', { ...request, format: 'xlsx' })).table,
+      parseCsv(formatAggregateCsv(response, String)).slice(1),
+      formatAggregateRows(response, String).slice(1, -1),
+    ];
+    for (const table of tables) expect(table.map(([label]) => label)).toEqual(expect.arrayContaining(expected));
   });
 
   test('an array of one element is an array, also on the root span and if it holds a map', async () => {

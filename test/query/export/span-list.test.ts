@@ -100,9 +100,9 @@ test('spans with the same key are copies only if they have the same origin', () 
   const key = 'k'.repeat(32);
   for (const version of ['1a', '2a', '1b', '1a']) addSpan(list, { key, kind: Number(version[0]), content: version });
   const sorted = new SortedSpans(list.finish().chunks);
-  expect([sorted.count, sorted.copyCount]).toEqual([4, 2]);
+  expect(sorted.count).toBe(4);
   sorted.dropEqualCopies();
-  expect([sorted.count, sorted.copyCount]).toEqual([3, 1]);
+  expect(sorted.count).toBe(3);
   expect(Array.from(sorted.listPieces(3), ({ content, rows }) => [content.toString(), rows])).toEqual([
     ['1a1b', 2],
     ['2a', 1],

@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
 import { minuteMs } from '../../../src/common/units.ts';
-import { caveats } from '../../../src/query/measure/caveats.ts';
+import { toOmittedRecordsCaveat } from '../../../src/query/measure/caveats.ts';
 import { StatisticsService } from '../../../src/service/statistics.ts';
 import { epochMs } from '../../sim/platform/clock.ts';
 import { AlertCluster } from './alert-cluster.ts';
@@ -109,12 +109,12 @@ test.for([
   ['a timeout', 'count > 3', 'firing'],
   ['a timeout', 'min(amount) < 11', 'firing'],
   ['a timeout', 'sum(amount) > 1', 'error'],
-  ['differing copies', 'sum(amount) > 1', 'firing'],
-  ['differing copies', 'sum(amount) < 1', 'error'],
-  ['differing copies', 'count > 9', 'ok'],
+  ['a doubtful value', 'sum(amount) > 1', 'firing'],
+  ['a doubtful value', 'sum(amount) < 1', 'error'],
+  ['a doubtful value', 'count > 9', 'ok'],
 ] as const)('with %s, %s is %s', async ([cause, threshold, expected]) => {
   const cluster = await startCluster({ threshold });
-  if (cause === 'differing copies') addUncertainty(cluster, {}, caveats.differingCopies);
+  if (cause === 'a doubtful value') addUncertainty(cluster, {}, toOmittedRecordsCaveat('1'.repeat(32)));
   else addUncertainty(cluster, cause === 'a timeout' ? { completeFromMs: 2 * epochMs } : { maxDuplicates: 1 });
   await sendAmounts(cluster, [10, 20, 30, 40]);
   expect(cluster.status.error === null ? cluster.status.state : 'error').toBe(expected);

@@ -94,8 +94,8 @@ describe.each(states)('spans that are %s', (...state) => {
     ['a span is resent in another batch', [[span, other], [span]], { 19: 1, 20: 1 }],
     ['an export has a span twice', [[span, other, span]], { 19: 1, 20: 1 }],
     ['a copy has its attributes in another order', [[span], [reordered]], { 19: 1 }],
-    ['different spans share an ID', [[span, changed]], { 19: 1, 91: 1 }],
-    ['different spans share an ID and are resent', [[span, changed], [changed], [span]], { 19: 1, 91: 1 }],
+    ['a span has two versions', [[span, changed]], { 19: 1 }],
+    ['two versions of a span are resent', [[span, changed], [changed], [span]], { 19: 1 }],
     ['a span is sent by two services', [[span], [{ ...span, resource: createResource('cart') }]], { 19: 2 }],
   ])('count once each if %s', async (_, exports, counts) => {
     const [cluster, node] = await startWithExports(state, exports);

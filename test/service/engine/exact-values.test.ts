@@ -224,7 +224,7 @@ test('a dotted name reaches into a map, unless an attribute has that name', asyn
   expect((await measure('', ['sum(payment)'])).total.values).toEqual([null]);
 });
 
-test('amounts in an array of maps are marked if a key or condition reads the same array', async () => {
+test('an amount in an array of maps has the keys and conditions of its own element', async () => {
   const pay = [
     { cents: 1_000, cur: 'EUR' },
     { cents: 20_000, cur: 'JPY' },
@@ -232,60 +232,33 @@ test('amounts in an array of maps are marked if a key or condition reads the sam
   const [logged, inBody] = [createPayment('record', {}), createPayment('body', {})];
   const measure = await store(
     [
-      [createPayment('span', { pay, fee: 1 }), createPayment('event', {}, { pay }), logged, inBody],
-      [createPayment('sparse', { pay: [{ cents: 1_000, cur: 'EUR' }, { cur: 'JPY' }] })],
+      [createPayment('span', { pay, fee: 1 }), createPayment('event', {}, { fee: 1 }, { pay }), logged, inBody],
+      [createPayment('sparse', { pay: [...pay, { cur: 'USD' }, { cents: 'free', cur: 'EUR' }] })],
+      [createPayment('events', {}, { pay: [...pay.slice(0, 1), { cur: 'JPY' }] }, { pay: pay[1] ?? {} })],
+      [createPayment('nested', { orders: pay.map(({ cents, cur }) => ({ cur, items: [{ cents: 1 }, { cents }] })) })],
+      [createPayment('unset', { pay: [...pay, { cents: 5 }] })],
       [{ ...createPayment('', {}), resource: { attributes: encode({ 'service.name': 'resource', pay }) } }],
-      [
-        createPayment('clear', { pay: pay.slice(0, 1) }),
-        createPayment('clear', { pay: { cents: [1, 2], cur: 'EUR' } }),
-        createPayment('clear', { 'pay.cents': [1, 2], 'pay.cur': 'EUR' }),
-        createPayment('clear', {}, ...pay.map((item) => ({ pay: item }))),
-      ],
     ],
-    [createRecord(logged, { pay }), createRecord(inBody, {}, { pay })],
+    [createRecord(logged, { pay }), createRecord(logged, {}, { fee: 2 }), createRecord(inBody, {}, { pay })],
   );
-  const listMarks = async (query: string, ...by: string[]) => {
-    const { measures, warnings } = await measure(query, ['sum(pay.cents)', 'sum(fee)', 'count'], ...by);
-    return [...measures.map(({ isApproximate }) => isApproximate), warnings];
-  };
-  const marked = [true, false, false, [expect.stringMatching(/pay\.cents.*array of maps/)]];
-  for (const service of ['span', 'event', 'record', 'body', 'sparse', 'resource']) {
-    expect(await listMarks(`service:${service}`, 'pay.cur'), service).toEqual(marked);
+  const sum = async (query: string) => (await measure(query, ['sum(pay.cents)'])).total.values[0];
+  for (const service of ['span', 'event', 'record', 'sparse', 'events']) {
+    const result = await measure(`service:${service}`, ['sum(pay.cents)'], 'pay.cur');
+    expect(toTable(result), service).toMatchObject({ EUR: 1_000, JPY: 20_000 });
+    expect(result, service).toMatchObject({ total: { values: [21_000] }, measures: [{ isApproximate: false }] });
     for (const condition of ['pay.cur=EUR', 'pay.cur!=JPY', 'pay.cents<5000'])
-      expect(await listMarks(`service:${service} ${condition}`), `${service} ${condition}`).toEqual(marked);
+      expect(await sum(`service:${service} ${condition}`), `${service} ${condition}`).toBe(1_000);
   }
-  expect(await listMarks('service:clear', 'pay.cur')).toEqual([false, false, false, []]);
-  expect(await listMarks('fee=1', 'service', 'fee')).toEqual([false, false, false, []]);
-});
-
-test('differing copies of a span mark the results that include one of them, and no others', async () => {
-  const [retried, updated, shared, resent] = ['retried', 'updated', 'shared', 'resent'].map((service) =>
-    createPayment(service, { cents: 500 }),
-  ) as [NaiveSpan, NaiveSpan, NaiveSpan, NaiveSpan];
-  const measure = await store([
-    [
-      retried,
-      { ...updated, endTimeUnixNano: updated.startTimeUnixNano ?? '0' },
-      shared,
-      resent,
-      createPayment('retried', { cents: 1 }),
-    ],
-    [{ ...retried, resource: { attributes: encode({ 'service.name': 'retried', collector: 'b' }) } }, resent],
-    // Zipkin gives the client and the server side of a call the same ID.
-    [
-      { ...updated, status: { code: 2 } },
-      { ...shared, kind: 2 },
-    ],
-  ]);
-  const isMarked = async (query: string): Promise<boolean> => {
-    const { measures, warnings, isComplete } = await measure(query, ['sum(cents)']);
-    expect([warnings.length > 0, isComplete]).toEqual([measures[0]?.isApproximate, true]);
-    return warnings.length > 0;
-  };
-  for (const query of ['service:retried', 'service:updated', 'service:updated -error', '{cents=500} {service:updated}'])
-    expect(await isMarked(query), query).toBe(true);
-  for (const query of ['service:shared', 'service:resent', 'service:retried cents=1'])
-    expect(await isMarked(query), query).toBe(false);
+  expect(toTable(await measure('service:unset', ['sum(pay.cents)'], 'pay.cur'))).toMatchObject({ null: 5 });
+  expect(toTable(await measure('service:nested', ['sum(orders.items.cents)'], 'orders.cur'))).toEqual({
+    EUR: 1_001,
+    JPY: 20_001,
+  });
+  for (const query of ['service:body', 'service:resource']) {
+    expect(await sum(query)).toBe(21_000);
+    await expect(measure(query, ['sum(pay.cents)'], 'pay.cur')).rejects.toMatchObject({ code: 'bad-request' });
+    await expect(sum(`${query} pay.cur=EUR`)).rejects.toMatchObject({ code: 'bad-request' });
+  }
 });
 
 test('a measure of root.KEY that has no value is marked, and its warning gives a query that works', async () => {

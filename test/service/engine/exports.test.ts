@@ -80,7 +80,6 @@ async function launch() {
       rows: pieces.reduce((sum, { rows }) => sum + rows, 0),
       notes: pieces.flatMap(({ notes }) => notes),
       warnings: [...new Set(pages.flatMap(({ warnings }) => warnings))],
-      copyCount: pages.reduce((sum, { copyCount }) => sum + copyCount, 0),
       filledColumns: selectKeyColumns(columns).filter((name) => pages.some((page) => page.filledColumns?.has(name))),
       gaps: pages.flatMap(({ gaps }) => gaps),
     };

@@ -21,7 +21,7 @@ import { generateSpanCondition, generateTraceCondition } from '../../query/rando
 import { isDeep } from '../../support/depth.ts';
 import { SeededRandom, testSeed } from '../../support/seeded-random.ts';
 import { EngineCluster, openNode, packingNode } from './engine-cluster.ts';
-import { getStartNs, type JoinedSpan, matchesStoredSpan, searchStoredSpans } from './naive-store.ts';
+import { getStartNs, type JoinedSpan, listCounted, matchesStoredSpan, searchStoredSpans } from './naive-store.ts';
 import { attributeKeys, nowNs, RandomWorkload, serviceNames, tenantNames, workloadMinutes } from './random-workload.ts';
 import { hasAttribute } from '../../../src/query/language/record-condition.ts';
 import { findLongestTraces } from '../../../src/query/search/longest-traces.ts';
@@ -64,7 +64,7 @@ function pickQuery(random: SeededRandom, examples: readonly NaiveSpan[], depth =
 async function checkAggregation({ random, api, spans, traces, time, label, covered }: Trial): Promise<void> {
   const [steps, mode] = [createStepsWithin(time, minuteMs), random.pick(['short', 'timeout', 'long', 'long'])];
   const matchingIds = new Set(searchStoredSpans(spans, traces, allTime).map(({ traceId }) => traceId));
-  const starts = spans
+  const starts = listCounted(spans)
     .filter(
       (stored) => matchingIds.has(stored.span.traceId) && matchesStoredSpan(stored, getPrimarySpanCondition(traces)),
     )

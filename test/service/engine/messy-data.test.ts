@@ -14,7 +14,7 @@ import { countCalls, serviceGrouping } from '../../../src/query/statistics/call-
 import { TraceIdSet } from '../../../src/query/tasks/trace-id-set.ts';
 import { asIndex } from '../../../src/raft/types.ts';
 import { DuplicateFinder } from '../../../src/store/index/duplicate-finder.ts';
-import { encodeDuplicateMarks } from '../../../src/store/index/duplicate-marks.ts';
+import { encodeDuplicateMarks, noMarks } from '../../../src/store/index/duplicate-marks.ts';
 import { addRecordChecksum, duplicatesKey } from '../../../src/store/index/index-records.ts';
 import { SummaryReader } from '../../../src/store/index/summary-reader.ts';
 import { TraceIndexer } from '../../../src/store/index/trace-indexer.ts';
@@ -159,7 +159,7 @@ describe('wrong clocks', () => {
   });
 
   test.each([
-    ['1.0.0 are searched again', true, 'all'],
+    ['release 1.2.0 are searched again', true, 'all'],
     ['this version are not searched again', false, { atLeast: 11, atMost: 12 }],
   ])('spans left uncertain by %s', async (_, isOld, counted) => {
     const cluster = await startWithExports([[createSpan(0)]]);
@@ -171,10 +171,13 @@ describe('wrong clocks', () => {
     oldRecord.writeVarint(1);
     oldRecord.writeSigned(block);
     for (const count of [1, 0]) oldRecord.writeVarint(count);
-    const record = isOld ? oldRecord.bytes : encodeDuplicateMarks([{ block, uncertainCount: 1, marks: [] }]);
-    const key = duplicatesKey(0);
-    const put = { key: toByteKey(key), value: addRecordChecksum(key, record) };
-    await cluster.restart(node, {}, () => node.disk.keyValue('index').apply([put], true));
+    const record = isOld ? oldRecord.bytes : encodeDuplicateMarks([{ ...noMarks, block, uncertainCount: 1 }]);
+    const key = isOld ? duplicatesKey(0).with(-1, 9) : duplicatesKey(0);
+    const writes = [
+      { key: toByteKey(duplicatesKey(0)), value: undefined },
+      { key: toByteKey(key), value: addRecordChecksum(key, record) },
+    ];
+    await cluster.restart(node, {}, () => node.disk.keyValue('index').apply(writes, true));
     expect(await countGroups(cluster, node, 'service')).toEqual({ counts: { shop: 12 }, counted });
   });
 

@@ -21,6 +21,8 @@ export interface StoredSpan {
 export interface JoinedSpan extends StoredSpan {
   readonly withoutRecords: NaiveSpan;
   readonly records: readonly NaiveRecord[];
+  /** The writers of the copies that no other version supersedes. Empty if aggregations do not count the span. */
+  readonly countedWriters: ReadonlySet<string>;
 }
 
 interface NaiveRecord {
@@ -37,11 +39,19 @@ export const hasEvenKind = ({ kind = 0 }: { readonly kind?: number }): boolean =
 
 export const getStartNs = (span: NaiveSpan): bigint => BigInt(span.startTimeUnixNano ?? 0);
 
+export const isFinishedSpan = (span: NaiveSpan): boolean => BigInt(span.endTimeUnixNano ?? 0) >= getStartNs(span);
+
+/** Keeps the version of each span that aggregations count. */
+export const listCounted = (spans: readonly JoinedSpan[]): JoinedSpan[] =>
+  spans.flatMap((span) => (span.countedWriters.size === 0 ? [] : { ...span, writers: new Set(span.countedWriters) }));
+
 export class NaiveStore {
   /** Keyed by tenant and content, so a copy adds nothing. */
   readonly #spans = new Map<string, StoredSpan>();
   /** Keyed by tenant, trace ID and span ID, and then by content. */
   readonly #records = new Map<string, Map<string, NaiveRecord>>();
+  /** All copies of the versions of each span, in the order of their arrival. */
+  readonly #versions = new Map<string, { readonly stored: StoredSpan; readonly writer: string }[]>();
   readonly #deletedTraces = new Set<string>();
 
   /** Includes the deleted spans. */
@@ -55,6 +65,19 @@ export class NaiveStore {
     const stored = this.#spans.get(key) ?? { span, tenant, writers: new Set() };
     this.#spans.set(key, stored);
     stored.writers.add(writer);
+    this.#versions.getOrInsert(formatVersionId(stored), []).push({ stored, writer });
+  }
+
+  #findCountedWriters(stored: StoredSpan): Set<string> {
+    const all = this.#versions.get(formatVersionId(stored)) ?? [];
+    const finished = all.filter((copy) => isFinishedSpan(copy.stored.span));
+    const candidates = (finished.length > 0 ? finished : all).values();
+    const writers = new Set<string>();
+    for (const copy of candidates) {
+      if (copy.stored !== stored) break;
+      writers.add(copy.writer);
+    }
+    return writers;
   }
 
   addRecord({ span: { traceId, spanId }, tenant }: StoredSpan, record: NaiveRecord): void {
@@ -73,7 +96,8 @@ export class NaiveStore {
     return this.sentSpans
       .filter(({ span, tenant }) => tenants.has(tenant) && !this.#deletedTraces.has([tenant, span.traceId].join()))
       .filter(({ span }) => services?.has(getSpanService(span)) ?? true)
-      .map(({ span, tenant, writers }) => {
+      .map((stored) => {
+        const { span, tenant, writers } = stored;
         const records = [...(this.#records.get([tenant, span.traceId, span.spanId].join())?.values() ?? [])];
         return {
           span: { ...span, events: [...(span.events ?? []), ...records.map(({ event }) => event)] },
@@ -81,10 +105,14 @@ export class NaiveStore {
           withoutRecords: span,
           tenant,
           writers,
+          countedWriters: this.#findCountedWriters(stored),
         };
       });
   }
 }
+
+const formatVersionId = ({ span, tenant }: StoredSpan): string =>
+  [tenant, span.traceId, span.spanId, getSpanService(span), span.kind ?? 0, getStartNs(span) / 1_000n].join();
 
 /** A span that several clients sent matches if any of its copies does. A test of the writer splits it by writer. */
 export function matchesStoredSpan(stored: JoinedSpan, condition: SpanCondition): boolean {

@@ -179,7 +179,7 @@ export class RandomWorkload {
     return { ...original, writer, spans: [...this.#createExport(random.below(3)).spans, ...copies.toReversed()] };
   }
 
-  /** Returns spans that have the IDs and times of earlier ones, but belong to another tenant or differ in content. */
+  /** Returns spans that have the IDs of earlier ones, but belong to another tenant or are other versions. */
   #createLookalikes(): SentExport {
     const random = this.#random;
     const original = random.pick(this.#exports);
@@ -190,7 +190,14 @@ export class RandomWorkload {
     if (isNewTenant()) return { ...original, spans, tenant };
     const change = (span: NaiveSpan): NaiveSpan => {
       const text = random.bytes(4).toString('hex');
-      return random.below(2) === 0 ? { ...span, name: text } : { ...span, scope: { name: text } };
+      const startNs = getStartNs(span);
+      return random.pick([
+        { ...span, name: text },
+        { ...span, scope: { name: text } },
+        { ...span, name: text, endTimeUnixNano: '0' },
+        { ...span, name: text, endTimeUnixNano: String(startNs + 7n) },
+        { ...span, name: text, startTimeUnixNano: String(startNs - (startNs % 1_000n)) },
+      ]);
     };
     return { ...original, spans: spans.map(change) };
   }

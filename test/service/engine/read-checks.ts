@@ -40,7 +40,14 @@ import {
 } from '../../query/naive-search.ts';
 import { generateSpanCondition, generateTraceCondition } from '../../query/random-query.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
-import { getStartNs, hasEvenKind, type JoinedSpan, matchesStoredSpan, searchStoredSpans } from './naive-store.ts';
+import {
+  getStartNs,
+  hasEvenKind,
+  type JoinedSpan,
+  listCounted,
+  matchesStoredSpan,
+  searchStoredSpans,
+} from './naive-store.ts';
 import { findValue, listKeyValues, listTexts, sumHundredths, toSumsByKey } from './naive-values.ts';
 import { attributeKeys, nowNs, serviceNames, tenantNames, workloadMinutes, writerNames } from './random-workload.ts';
 
@@ -175,7 +182,7 @@ function pickSelection(trial: Trial, read: string): Selection {
   const condition = pickCondition(trial);
   const query = { kind: 'some', spans: condition } as const;
   const steps = createStepsWithin(pickTimeRange(trial), trial.random.pick([1, 5, 60]) * minuteMs);
-  const matches = trial.spans
+  const matches = listCounted(trial.spans)
     .filter((stored) => isWithin(stored.span, steps.time) && matchesStoredSpan(stored, condition))
     .map(({ span }) => span);
   const label = describeRead(trial, `${read} of ${formatQuery({ traces: query, lastMs: null })}`, steps.time);
@@ -311,7 +318,7 @@ async function checkAttributeValues(trial: Trial): Promise<void> {
     limit: random.pick([3, 100]),
   };
   const { result } = await api.statistics.listAttributeValues('stale', timeMs, request);
-  const matches = spans
+  const matches = listCounted(spans)
     .map(({ span }) => span)
     .filter((span) => isWithin(span, time) && (request.service === null || getSpanService(span) === request.service));
   const expected = rankValues(matches, (span) => listValues(span, request.key))
@@ -414,7 +421,7 @@ async function checkMetric(trial: Trial): Promise<void> {
   const firstNs = result.isByMinute ? afterNs : afterNs + 1n;
   const time = { fromNs: firstNs, toNs: firstNs + BigInt(count) * stepNs - 1n };
   const label = describeRead(trial, `${text} with a step of ${stepNs} ns`, time);
-  const matches = spans
+  const matches = listCounted(spans)
     .map(({ span }) => span)
     .filter((span) => isWithin(span, time) && measure(span) !== undefined)
     // All tests on events must hold for the same event.
@@ -486,7 +493,7 @@ async function checkAmounts(trial: Trial): Promise<void> {
   const { result } = await measureSpans(trial.api, 'stale', request);
   // The oracle does not know which copy of a span a test of the writer selects.
   if (!checkAccuracy(trial, result.counted, selection) || readsWriter(condition)) return;
-  const spans = trial.spans.filter(({ span }) => isWithin(span, steps.time));
+  const spans = listCounted(trial.spans).filter(({ span }) => isWithin(span, steps.time));
   const expected = sumHundredths(spans, { amount: 'amount', key, condition });
   // Only spans that match bound the number of copies.
   if (result.total.spans > 0 || trial.isSettled) expect(toSumsByKey(result), label).toEqual(expected);

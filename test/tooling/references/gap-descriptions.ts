@@ -115,6 +115,15 @@ export const readGapDescriptions: ReadGapDescriptions = {
       'A count, aggregation or metric through a gateway depends on log records that may be in another [cell](cells.md) than their spans.',
     remedy: 'Narrow the time range.',
   },
+  disputed: {
+    action: 'change',
+    title: 'Disputed amount',
+    example: { kind: 'disputed', trace: '4bf92f3577b34da6a3ce929d0e0e4736' },
+    absentFrom: ['lookups'],
+    meaning:
+      'Finished [versions of a span](explore.md#spans-that-were-sent-more-than-once) disagree on an amount that an aggregation or a tabular export reads. Only one version counts. The gap names one such trace, and there may be more.',
+    remedy: 'Look the trace up to see every version, and exclude it with `-trace:TRACE_ID`.',
+  },
   search: {
     action: 'change',
     title: 'Search timeout',

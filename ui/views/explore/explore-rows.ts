@@ -6,6 +6,7 @@ import {
   getStepStartMs,
 } from '../../../src/common/aggregate-response.ts';
 import { getPeriodStartMs, parseCalendarStep } from '../../../src/common/calendar.ts';
+import { toKeyLabel } from '../../../src/common/key-labels.ts';
 import type { AxisRange } from '../../charts/range.ts';
 import { getSeriesColor, getServiceColor } from '../../colors.ts';
 import { pluralize, toNs } from '../../format.ts';
@@ -30,8 +31,6 @@ export interface ExploreRow {
 /** More colors could not be told apart. */
 const maxColoredGroups = 10;
 
-export const formatKeyValue = (value: string | null): string => (value === null ? '(not set)' : value || '(empty)');
-
 const getGroupId = ({ key }: AggregateGroup): string => JSON.stringify(key);
 const isUnset = ({ key }: AggregateGroup): boolean => key.every((value) => value === null);
 
@@ -55,7 +54,7 @@ export function buildExploreRows({ query, response, comparison }: ExploreResult,
   const rows = [...namedGroups, ...groups.filter(isUnset)].map((group): ExploreRow => ({
     id: getGroupId(group),
     kind: isUnset(group) ? 'unset' : 'group',
-    label: group.key.map(formatKeyValue).join(' · '),
+    label: group.key.map(toKeyLabel).join(' · '),
     key: group.key,
     color: getColor(group),
     current: group,

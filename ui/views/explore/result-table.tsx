@@ -2,12 +2,13 @@
 import type { Signal } from '@preact/signals';
 import type { Ref } from 'preact';
 import type { MeasureSummary } from '../../../src/common/aggregate-response.ts';
+import { toKeyLabel } from '../../../src/common/key-labels.ts';
 import { formatCount } from '../../format.ts';
 import { currentLocation, pushParameters, replaceParameters } from '../../router.ts';
 import { Card } from '../../shared/layout.tsx';
 import { SelectField } from '../../shared/select-field.tsx';
 import { exploreDefaults } from './explore-query.ts';
-import { buildRowLink, type ExploreRow, formatKeyValue, getSwatchColor } from './explore-rows.ts';
+import { buildRowLink, type ExploreRow, getSwatchColor } from './explore-rows.ts';
 import type { ExploreResult } from './fetch-result.ts';
 import { describeMeasure, formatChange, formatMarkedValue, formatMeasureValue } from './measure-format.ts';
 import { downloadResult } from './result-download.ts';
@@ -134,7 +135,7 @@ function KeyCells({ result, row }: CellProps) {
             {column > 0 || row.kind === 'total' ? null : (
               <i class="swatch" style={{ background: getSwatchColor(row) }} />
             )}
-            <bdi>{formatKeyValue(value)}</bdi>
+            <bdi>{toKeyLabel(value)}</bdi>
           </a>
         </th>
       ))}

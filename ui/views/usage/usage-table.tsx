@@ -1,4 +1,5 @@
 /** The usage table. Tools show durations, and all other groupings show tokens. */
+import { toKeyLabel } from '../../../src/common/key-labels.ts';
 import type { ComponentChildren, Ref } from 'preact';
 import { replaceParameters } from '../../router.ts';
 import { Sparkline } from '../../charts/sparkline.tsx';
@@ -128,7 +129,7 @@ export function UsageTable({ kind, rows, sort, q, selectedRow, body }: UsageTabl
                 (not set)
               </span>
             ) : (
-              <bdi title={row.value}>{row.value || '(empty)'}</bdi>
+              <bdi title={row.value}>{toKeyLabel(row.value)}</bdi>
             );
           return (
             <tr key={row.value} aria-current={index === selectedRow || undefined}>

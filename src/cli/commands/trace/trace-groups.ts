@@ -1,6 +1,7 @@
 /** `quorate trace search --by KEY`: groups the matching spans by the value of a field or attribute. */
 import { formatCountAccuracy, formatDuration, pluralize } from '../../../common/format.ts';
 import { sumCalls, sumErrors, groupOrders } from '../../../common/group-orders.ts';
+import { othersLabel, toKeyLabel, unsetLabel } from '../../../common/key-labels.ts';
 import type { GroupStatistics, GroupsResponse } from '../../../common/api-types.ts';
 import { fetchStatistics } from '../../client/fetch-statistics.ts';
 import { formatShortTime } from '../../output/local-time.ts';
@@ -61,9 +62,9 @@ export async function showGroups(
     return;
   }
   const rows = [
-    ...shownGroups.map((group) => formatRow(sanitizeForTerminal(group.value) || '(empty)', group)),
-    ...(overflowGroup === null ? [] : [formatRow('(others)', overflowGroup)]),
-    ...(unsetGroup === null ? [] : [formatRow('(not set)', unsetGroup)]),
+    ...shownGroups.map((group) => formatRow(toKeyLabel(sanitizeForTerminal(group.value)), group)),
+    ...(overflowGroup === null ? [] : [formatRow(othersLabel, overflowGroup)]),
+    ...(unsetGroup === null ? [] : [formatRow(unsetLabel, unsetGroup)]),
   ];
   const fromMs = Math.max(response.fromMs, response.summarisedFrom ?? 0);
   const sinceText = `since ${formatShortTime(fromMs, settings['time-zone'])}`;

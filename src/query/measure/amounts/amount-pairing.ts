@@ -1,6 +1,6 @@
-/** Pairs each amount of a whole span with the keys and conditions of its own event, link or log record. */
+/** Pairs each amount of a whole span with the keys and conditions of its own event, link, log record or element. */
 import { listMapNames } from '../../../otlp/map-entries.ts';
-import type { SpanFields } from '../../../otlp/span-fields.ts';
+import { SpanFields } from '../../../otlp/span-fields.ts';
 import type { BlockScope } from '../../../store/blocks/scope-table.ts';
 import type { KeyReader, SpanGroupValues } from '../../values/group-values.ts';
 import { compileSpanCondition, type SpanMatcher } from '../../filter/span-matcher.ts';
@@ -14,7 +14,8 @@ import {
   listTestedAttributes,
   widenCondition,
 } from './amount-conditions.ts';
-import { AttributeNumberReader } from '../../values/attribute-numbers.ts';
+import { AttributeNumberReader, type OwnedAmounts } from '../../values/attribute-numbers.ts';
+import { splitByElement } from './array-elements.ts';
 import { MapArrayFinder } from './map-arrays.ts';
 import type { MeasurePlan } from '../measure-plan.ts';
 import type { Amount } from '../../accumulators/number-summary.ts';
@@ -24,6 +25,15 @@ interface PairedAmounts {
   readonly position: number;
   readonly keyValues: readonly SpanGroupValues[];
   readonly amounts: readonly Amount[];
+}
+
+type Span = readonly [scope: BlockScope, bytes: Buffer, fields: SpanFields];
+
+interface AmountInput {
+  readonly position: number;
+  readonly numbers: AttributeNumberReader;
+  /** Undefined unless its amounts may be in the same map as a key or a tested attribute. */
+  readonly map: MapInput | undefined;
 }
 
 interface MapInput {
@@ -44,21 +54,32 @@ export function listMapInputs({ keys, numbers }: MeasurePlan, condition: SpanCon
 }
 
 export class AmountPairing {
-  readonly #inputs;
-  readonly #mapInputs: readonly MapInput[];
+  readonly #inputs: readonly AmountInput[];
+  readonly #onUnpaired: (operand: string) => void;
   readonly #keys: readonly KeyReader[];
   readonly #test: AmountTest;
   readonly #attributeTests: readonly AttributeTest[];
   /** Null unless the scan selects more spans than the condition does (see `widenCondition`). */
   readonly #exactMatcher: SpanMatcher | null;
 
-  constructor(plan: MeasurePlan, condition: SpanCondition, keys: readonly KeyReader[]) {
-    this.#inputs = plan.numbers.flatMap(({ attributes }, position) =>
+  /** `onUnpaired` receives the operands that have amounts in an array of maps whose elements cannot be separated. */
+  constructor(
+    plan: MeasurePlan,
+    condition: SpanCondition,
+    keys: readonly KeyReader[],
+    onUnpaired: (operand: string) => void,
+  ) {
+    const mapInputs = listMapInputs(plan, condition);
+    this.#inputs = plan.numbers.flatMap(({ operand, attributes }, position) =>
       attributes === null || attributes.length === 0
         ? []
-        : { position, numbers: new AttributeNumberReader(attributes) },
+        : {
+            position,
+            numbers: new AttributeNumberReader(attributes),
+            map: mapInputs.find((map) => map.operand === operand),
+          },
     );
-    this.#mapInputs = listMapInputs(plan, condition);
+    this.#onUnpaired = onUnpaired;
     this.#keys = keys;
     this.#test = compileAmountTest(condition);
     this.#attributeTests = listAttributeTests(condition);
@@ -70,27 +91,54 @@ export class AmountPairing {
     return this.#exactMatcher?.forScope(scope).matches(bytes, fields) ?? true;
   }
 
-  /** Lists the operands whose amounts cannot be paired in this span, because they are in an array of maps. */
-  listUnpairedOperands(scope: BlockScope, bytes: Buffer, fields: SpanFields): string[] {
-    return this.#mapInputs.filter(({ arrays }) => arrays.hasArray(scope, bytes, fields)).map(({ operand }) => operand);
+  /** Returns the amounts that meet the condition, or null if they all have the keys and the verdict of the span. */
+  pair(...span: Span): PairedAmounts[] | null {
+    const [scope, bytes, fields] = span;
+    const hasArray = ({ map }: AmountInput): boolean => map?.arrays.hasArray(scope, bytes, fields) === true;
+    const isFlat = fields.spanAttributeCount === fields.attributes.length && !this.#inputs.some(hasArray);
+    if (isFlat && !this.#attributeTests.some((test) => test.isOverridden(scope, bytes, fields))) return null;
+    let pairOwned: OwnerPairing | undefined;
+    let hasOwner = false;
+    const paired: PairedAmounts[] = [];
+    for (const input of this.#inputs) {
+      const map = hasArray(input) ? input.map : undefined;
+      for (const owned of input.numbers.readByOwner(scope, bytes, fields)) {
+        hasOwner = true;
+        if (owned.amounts.length === 0) continue;
+        const results =
+          map === undefined
+            ? (pairOwned ??= this.#bind(span))(input.position, owned)
+            : this.#pairElements(span, input, map, owned);
+        for (const result of results) paired.push(result);
+      }
+    }
+    return hasOwner ? paired : null;
   }
 
-  /** Returns the amounts that meet the condition, or null if they all have the keys and the verdict of the span. */
-  pair(scope: BlockScope, bytes: Buffer, fields: SpanFields): PairedAmounts[] | null {
-    const isFlat = fields.spanAttributeCount === fields.attributes.length;
-    if (isFlat && !this.#attributeTests.some((test) => test.isOverridden(scope, bytes, fields))) return null;
-    const owned = this.#inputs.flatMap(({ position, numbers }) =>
-      numbers.readByOwner(scope, bytes, fields).map((entry) => ({ ...entry, position })),
-    );
-    if (owned.length === 0) return null;
-    const passes = this.#test(scope, bytes, fields);
-    const keys = this.#keys.map((key) => key.readByOwner(scope, bytes, fields));
-    return owned
-      .filter(({ owner, amounts }) => amounts.length > 0 && passes(owner))
-      .map(({ owner, amounts, position }) => ({
-        position,
-        amounts,
-        keyValues: keys.map((read) => read(owner?.start ?? null)),
-      }));
+  #bind(span: Span): OwnerPairing {
+    const passes = this.#test(...span);
+    const keys = this.#keys.map((key) => key.readByOwner(...span));
+    return (position, { owner, amounts }) =>
+      passes(owner) ? [{ position, amounts, keyValues: keys.map((read) => read(owner?.start ?? null)) }] : [];
+  }
+
+  #pairElements(span: Span, { position, numbers }: AmountInput, map: MapInput, whole: OwnedAmounts): PairedAmounts[] {
+    const [scope, , { start }] = span;
+    const ownerStart = whole.owner === null ? undefined : whole.owner.start - start;
+    const fields = new SpanFields();
+    let amountCount = 0;
+    const paired = (splitByElement(span, whole.owner, map.attributes) ?? []).flatMap((bytes) => {
+      fields.read(bytes, 0, bytes.length);
+      const owned = numbers.readByOwner(scope, bytes, fields).find(({ owner }) => owner?.start === ownerStart);
+      if (owned === undefined || owned.amounts.length === 0) return [];
+      amountCount += owned.amounts.length;
+      return this.#bind([scope, bytes, fields])(position, owned);
+    });
+    // The elements of one array lack the amounts if the name also reaches into another attribute.
+    if (amountCount !== whole.amounts.length) this.#onUnpaired(map.operand);
+    return paired;
   }
 }
+
+/** Returns nothing if the amounts of the owner fail the condition. */
+type OwnerPairing = (position: number, owned: OwnedAmounts) => PairedAmounts[];

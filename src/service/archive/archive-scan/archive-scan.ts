@@ -1,21 +1,21 @@
 /**
  * Scans the archive together with the log, and visits each span once (rule S12 in docs/protocol.md).
  *
- * The time range is divided by start time, which all copies of a span share. Where the archive has spans, the rows of
+ * The time range is divided by start time, which all versions of a span share. Where the archive has spans, the rows of
  * both sources pass through one `CopyFilter`, and are joined with the log records of both. Elsewhere, the log is scanned
  * as usual. An entry that expires meanwhile is thus neither missed nor counted twice, provided that its file is read.
  */
-import type { ArchiveScanner, RowQuery } from '../../../archive/archive-reader.ts';
+import type { RowQuery } from '../../../archive/archive-reader.ts';
 import { overlapsTime } from '../../../archive/file-list.ts';
 import { selectFiles } from '../../../archive/file-name.ts';
-import { type FileFault, listSkippedFiles } from '../../../common/archive-faults.ts';
 import { badRequest } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
-import { nsPerMs } from '../../../common/units.ts';
+import { nsPerMs, nsPerUs } from '../../../common/units.ts';
 import { traceIdBytes } from '../../../otlp/constants.ts';
 import { RecordJoiner } from '../../../otlp/logs/record-joiner.ts';
-import { readTenant } from '../../../otlp/provenance.ts';
+import { isRecordScope } from '../../../otlp/logs/stored-record.ts';
 import { SpanFields } from '../../../otlp/span-fields.ts';
+import { formatVersionId, isFinished } from '../../../otlp/span-versions.ts';
 import { compileSpanCondition, type SpanMatcher } from '../../../query/filter/span-matcher.ts';
 import { toStoredRecordCondition } from '../../../query/filter/stored-record-condition.ts';
 import { toTraceIdSet } from '../../../query/join/trace-table.ts';
@@ -26,15 +26,15 @@ import type { ReadView } from '../../../query/read-view.ts';
 import { listRecordWindows } from '../../../query/records/record-windows.ts';
 import { type ScanEnd, scanSpans, SpanScan, type SpanSelection } from '../../../query/scan/span-scan.ts';
 import type { SpanSink } from '../../../query/scan/span-sink.ts';
-import type { SpanVisitor } from '../../../query/spans/span-slice.ts';
+import { type SpanSlice, type SpanVisitor, visitEachSpan } from '../../../query/spans/span-slice.ts';
 import { joinSpan } from '../../../query/spans/trace-spans.ts';
 import type { ColumnParams } from '../../../query/tasks/column-task.ts';
 import { toPortableCondition } from '../../../query/tasks/portable-condition.ts';
-import { visitSpanBatch } from '../../../query/tasks/span-batch.ts';
 import { allTime, intersectTimeRanges, type TimeRangeNs, toRecordTimeRange } from '../../../query/time/time-range.ts';
 import { computeFingerprint } from '../../../store/blocks/fingerprint.ts';
 import type { ArchivedFile } from '../../../store/log/archive-record.ts';
-import { CopyFilter } from './copy-filter.ts';
+import type { ArchiveRows } from './archive-rows.ts';
+import { CopyFilter, type RowHandler } from './copy-filter.ts';
 
 interface RowGroup {
   readonly file: ArchivedFile;
@@ -57,10 +57,8 @@ export function selectRecordFiles(files: readonly ArchivedFile[], time: TimeRang
 
 /** Runs one scan. */
 export class ArchiveScan {
-  /** The files that could not be read, by name. */
-  readonly faults = new Map<string, FileFault>();
   readonly #view: ReadView;
-  readonly #scanner: ArchiveScanner;
+  readonly #rows: ArchiveRows;
   readonly #selection: SpanSelection;
   readonly #matcher: SpanMatcher;
   readonly #joiner = new RecordJoiner({ mergesExceptions: false });
@@ -68,14 +66,15 @@ export class ArchiveScan {
   readonly #joinedTraces = new Set<number>();
   readonly #joinedFields = new SpanFields();
 
-  constructor(view: ReadView, scanner: ArchiveScanner, selection: SpanSelection) {
-    this.#view = view;
-    this.#scanner = scanner;
+  constructor(rows: ArchiveRows, selection: SpanSelection) {
+    this.#view = rows.view;
+    this.#rows = rows;
     this.#selection = selection;
     this.#matcher = compileSpanCondition(selection.condition);
   }
 
-  async run(files: readonly ArchivedFile[], sink: SpanSink, isDone: () => boolean): Promise<ScanEnd> {
+  async run(sink: SpanSink, isDone: () => boolean): Promise<ScanEnd> {
+    const { files } = this.#rows;
     const { condition, time } = this.#selection;
     const { progress, executor, clock, deadlineMs } = this.#view;
     const spanFiles = selectFiles(files, 'spans').filter((file) => overlapsTime(file, time));
@@ -83,34 +82,59 @@ export class ArchiveScan {
     progress?.expectScans(1);
     const reportProgress = progress?.beginScan();
     const recordedIds = await this.#loadRecords(selectRecordFiles(files, time), spanFiles.length > 0, shouldStop);
-    const copies = new CopyFilter(intersectTimeRanges(time, findBounds(spanFiles, time)));
+    const handler: RowHandler = {
+      add: (scope, bytes, fields) => this.#visitIfMatching(sink.addSpan, scope, bytes, fields),
+      matches: (scope, bytes, fields) => this.#visitIfMatching(null, scope, bytes, fields),
+    };
+    const copies = new CopyFilter(intersectTimeRanges(time, findBounds(spanFiles, time)), this.#selection, handler);
     const groups: RowGroup[] = [];
     for (const [position, file] of spanFiles.entries()) {
       if (shouldStop()) break;
-      const bucketsByGroup = await this.#skipIfFaulty(this.#scanner.listBuckets(file, copies.buckets));
+      const bucketsByGroup = await this.#rows.listBuckets(file, copies.buckets);
       for (const [group, buckets] of bucketsByGroup?.entries() ?? [])
         if (buckets.length > 0) copies.expect(groups.push({ file, group, buckets }), buckets);
       reportProgress?.((planningShare * (position + 1)) / spanFiles.length);
       await executor.run(yieldOnce());
     }
-    const addRow: SpanVisitor = (scope, bytes, fields) =>
-      copies.visitOnce(scope, bytes, fields, () => this.#addIfMatching(sink, scope, bytes, fields));
-    const ends = await this.#scanLog(copies.listRanges(maxArchivedRanges), recordedIds, { sink, addRow }, isDone);
+    const addRow: SpanVisitor = (scope, bytes, fields) => copies.visitOnce(scope, bytes, fields);
+    const ends = await this.#scanLog(
+      copies.listRanges(maxArchivedRanges),
+      recordedIds,
+      { sink, addRow: copies.visitLogRow },
+      isDone,
+    );
     const query = { time, condition: toPrefilter(condition), joinedTraces: Float64Array.from(this.#joinedTraces) };
     for (const [position, { file, group, buckets }] of groups.entries()) {
       if (shouldStop()) break;
-      await this.#visitGroup({ ...query, file, group }, 'spans', addRow);
-      copies.finish(position + 1, buckets);
+      await this.#rows.visitGroup({ ...query, file, group }, 'spans', addRow);
+      await executor.run(copies.finish(position + 1, buckets));
       reportProgress?.(planningShare + ((1 - planningShare) * (position + 1)) / groups.length);
       await progress?.updatePartial();
     }
+    for (const span of copies.unfinishedSpans) if (!shouldStop()) await this.#addUnlessFinished(span, handler);
     const isTimedOut = clock.monotonicMs() >= deadlineMs || ends.some(({ searchedToNs }) => searchedToNs !== null);
     return {
       searchedToNs: isTimedOut ? time.toNs : null,
       hasUnresolvedCopies: ends.some(({ hasUnresolvedCopies }) => hasUnresolvedCopies),
       maxCopies: ends.reduce((sum, { maxCopies }) => sum + maxCopies, 0),
-      hasDifferingCopies: copies.hasDifferingCopies,
+      disputedTraceId: copies.disputedTraceId,
     };
+  }
+
+  /** The scan has only seen the versions that meet its condition. */
+  async #addUnlessFinished({ scope, bytes, start, end }: SpanSlice, handler: RowHandler): Promise<void> {
+    const fields = new SpanFields();
+    fields.read(bytes, start, end);
+    const id = formatVersionId(scope, bytes, fields);
+    const spans = await this.#rows.readTrace(bytes.subarray(fields.traceIdOffset, fields.traceIdOffset + traceIdBytes));
+    const finishedIds = new Set<string>();
+    await this.#view.executor.run(
+      visitEachSpan(spans, (otherScope, otherBytes, other) => {
+        if (!isRecordScope(otherScope) && isFinished(other))
+          finishedIds.add(formatVersionId(otherScope, otherBytes, other));
+      }),
+    );
+    if (!finishedIds.has(id)) handler.add(scope, bytes, fields);
   }
 
   /** Fills the joiner. Resolves with the concatenated IDs of the traces that have relevant records in the archive. */
@@ -142,7 +166,7 @@ export class ArchiveScan {
     const query = { time: allTime, condition: toPrefilter(storedRecords), joinedTraces: new Float64Array(0) };
     for (const file of files)
       for (let group = 0; !shouldStop(); group += 1)
-        if (!(await this.#visitGroup({ ...query, file, group }, 'records', addArchivedRecord))) break;
+        if (!(await this.#rows.visitGroup({ ...query, file, group }, 'records', addArchivedRecord))) break;
     const scan = new SpanScan(this.#view, records, allTime, { contents: 'records' });
     for (const window of hasSpanFiles || ids.size > 0 ? listRecordWindows(this.#view, time) : [])
       if (!shouldStop()) await scan.visit(await scan.findCandidates(window), addRecord);
@@ -161,6 +185,7 @@ export class ArchiveScan {
     const rows = {
       condition: this.#joiner.isEmpty ? condition : withoutRecordTests(condition),
       contents: 'spans',
+      keepsVersions: this.#selection.keepsVersions,
     } as const;
     const otherRanges = [...archivedRanges, null].map((range, position) => ({
       fromNs: (archivedRanges[position - 1]?.toNs ?? time.fromNs - 1n) + 1n,
@@ -191,7 +216,7 @@ export class ArchiveScan {
     return ends;
   }
 
-  #addIfMatching(sink: SpanSink, ...[scope, bytes, fields]: Parameters<SpanVisitor>): boolean {
+  #visitIfMatching(visit: SpanVisitor | null, ...[scope, bytes, fields]: Parameters<SpanVisitor>): boolean {
     const joined = this.#joiner.isEmpty ? null : joinSpan(this.#joiner, scope, bytes, fields);
     if (joined !== null) {
       reportOmittedRecords([joined], this.#view.onOmittedRecords);
@@ -200,31 +225,8 @@ export class ArchiveScan {
     const span =
       joined === null ? ([scope, bytes, fields] as const) : ([joined.scope, joined.bytes, this.#joinedFields] as const);
     const isMatch = this.#matcher.forScope(span[0]).matches(span[1], span[2]);
-    if (isMatch) sink.addSpan(...span);
+    if (isMatch) visit?.(...span);
     return isMatch;
-  }
-
-  /** Skips deleted and hidden rows. Resolves with false if the file has no such row group, or is faulty. */
-  async #visitGroup(query: RowQuery, contents: 'spans' | 'records', visit: SpanVisitor): Promise<boolean> {
-    const batch = await this.#skipIfFaulty(this.#scanner.readRows(query));
-    if (batch === null) return false;
-    const [{ allowsScope }, tombstones] = [this.#view.visibility.select(contents), this.#view.getTombstones()];
-    await this.#view.executor.run(
-      visitSpanBatch(batch, (scope, bytes, fields) => {
-        if ((allowsScope?.(scope) ?? true) && tombstones?.has(bytes, fields.traceIdOffset, readTenant(scope)) !== true)
-          visit(scope, bytes, fields);
-      }),
-    );
-    return true;
-  }
-
-  #skipIfFaulty<Result>(read: Promise<Result>): Promise<Result | null> {
-    return read.catch((error: unknown) => {
-      const faults = listSkippedFiles(error);
-      if (faults.length === 0) throw error;
-      for (const fault of faults) this.faults.set(fault.name, fault);
-      return null;
-    });
   }
 }
 
@@ -253,10 +255,11 @@ function toPrefilter(condition: SpanCondition): RowQuery['condition'] {
   return portable.isExact ? portable : toPortableCondition(everySpan);
 }
 
+/** The bounds include the versions in the log, which can start up to a microsecond apart. */
 const findBounds = (files: readonly ArchivedFile[], time: TimeRangeNs): TimeRangeNs =>
   files.length === 0
     ? time
     : {
-        fromNs: files.map(({ earliestNanos }) => BigInt(earliestNanos)).reduce((a, b) => (a < b ? a : b)),
-        toNs: files.map(({ latestNanos }) => BigInt(latestNanos)).reduce((a, b) => (a > b ? a : b)),
+        fromNs: files.map(({ earliestNanos }) => BigInt(earliestNanos)).reduce((a, b) => (a < b ? a : b)) - nsPerUs,
+        toNs: files.map(({ latestNanos }) => BigInt(latestNanos)).reduce((a, b) => (a > b ? a : b)) + nsPerUs,
       };

@@ -11,6 +11,7 @@ import type { TimeRangeNs } from '../../../query/time/time-range.ts';
 import type { RangeCoverage } from '../../range-coverage.ts';
 import { estimateArchiveScan } from '../archive-finder.ts';
 import { createStaleSnapshotError } from '../../views/long-query.ts';
+import { ArchiveRows } from './archive-rows.ts';
 import { ArchiveScan, selectRecordFiles } from './archive-scan.ts';
 
 export interface ArchiveViewDeps {
@@ -46,9 +47,9 @@ export async function withArchive(view: ReadView, deps: ArchiveViewDeps): Promis
       getRetainedFromMs: (time, traces) => deps.coverage.getRetainedFromMs({ time, traces, files }),
       mayHaveRecords: (time) => selectRecordFiles(visibleFiles, time).length > 0,
       async scanSpans(selection, scanView, sink, isDone = () => false) {
-        const scan = new ArchiveScan(scanView, scanner, selection);
-        const end = await scan.run(visibleFiles, sink, isDone);
-        const [names, faults] = [new Set(files.map(({ name }) => name)), [...scan.faults.values()]];
+        const rows = new ArchiveRows(scanView, { reader: archive.reader, scanner, files: visibleFiles });
+        const end = await new ArchiveScan(rows, selection).run(sink, isDone);
+        const [names, faults] = [new Set(files.map(({ name }) => name)), [...rows.faults.values()]];
         await requireStillArchived(archive, files, faults).catch(() => {
           throw createStaleSnapshotError('archive files expired or were rewritten');
         });
