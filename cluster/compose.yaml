@@ -13,6 +13,8 @@ x-node: &node
 # Settings for all nodes, for example QUORATE_RETENTION: 7d. docs/configuration.md lists them.
 x-settings: &settings
   QUORATE_CLUSTER: n1=n1:4319,n2=n2:4319,n3=n3:4319
+  # The peer port is not published, so only the containers on this network and their host can reach it.
+  QUORATE_ALLOW_INSECURE_PEERS: 'true'
 
 services:
   n1:

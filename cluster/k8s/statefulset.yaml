@@ -48,6 +48,8 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: QUORATE_CLUSTER
               value: quorate-0=quorate-0.quorate-peers:4319,quorate-1=quorate-1.quorate-peers:4319,quorate-2=quorate-2.quorate-peers:4319
+            # network-policy.yaml admits only the members to the peer port. The tls component authenticates them too.
+            - { name: QUORATE_ALLOW_INSECURE_PEERS, value: 'true' }
             # Expires the oldest spans before the volume below fills up. The size limit does not count the indexes, so
             # the volume must be three times as large.
             - { name: QUORATE_RETENTION, value: 7d }

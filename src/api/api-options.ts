@@ -15,6 +15,7 @@ import type { QueryChecker } from './alerts/warnings/rule-inputs.ts';
 import type { AuditLog } from './auth/audit.ts';
 import type { ClientWarnings } from './http/client-warnings.ts';
 import type { Authorizer } from './auth/authorizer.ts';
+import type { HostRules } from './http/host-policy.ts';
 import type { ClientTls } from './http/tls.ts';
 import type { IngestPipeline } from './otlp/ingest-pipeline.ts';
 import type { JsonCodec } from './json/json-codec.ts';
@@ -46,6 +47,7 @@ export interface ServerOptions {
   readonly logger: Logger;
   /** Origins of the web pages that may use this node; `*` allows every origin. */
   readonly corsOrigins: readonly string[];
+  readonly hostRules: HostRules;
   /** Logs client errors, subject to a rate limit. */
   readonly warnings: ClientWarnings;
   /** The sign-in routes. Undefined if sign-in is not configured. */

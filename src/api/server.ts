@@ -111,9 +111,10 @@ export async function createHttpServer(
   //    the headers that an allowed origin needs to read the rejections that follow.
   // 2. An unknown path has no role. Its 404 suggests the correct path, which is useful even to a client without
   //    credentials.
-  // 3. A disallowed origin gets the same response for every user, so it cannot probe the user's permissions.
+  // 3. A disallowed origin or host name gets the same response for every user, so it cannot probe the user's permissions.
   // 4. The authorizer rejects clients that lack the route's role.
-  // 5. A route of /api/v1 can reject clients that are restricted to some tenants or services. A gateway checks this
+  // 5. An administrative route rejects anonymous pages from other origins.
+  // 6. A route of /api/v1 can reject clients that are restricted to some tenants or services. A gateway checks this
   //    too, because its nodes may run without `--auth`, or see only the gateway's token.
   server.decorateRequest('principal');
   server.decorateRequest('span', null);
@@ -131,6 +132,11 @@ export async function createHttpServer(
         return authorizer.authorize({ headers, rawHeaders, socket, readsNoSpans: true }, role);
       },
     );
+    if (role === 'admin')
+      await audit.runAuthorization(
+        () => ({ ...describeClient(request.principal), ...describeRequest(request) }),
+        () => originPolicy.checkAdministration(request),
+      );
     if (declaration !== undefined)
       await audit.runAuthorization(
         () => ({ ...describeClient(request.principal), ...describeRequest(request) }),
@@ -164,7 +170,7 @@ export async function createHttpServer(
     // During shutdown, Fastify handles all requests, because it asks clients to close their connections. A port with
     // a path prefix has no OTLP route.
     const allowsFastPath = !isClosing && !pathPrefixByPort.has(request.socket.localPort);
-    if (allowsFastPath && tryFastPathExport(request, response, options)) return;
+    if (allowsFastPath && originPolicy.isHostAllowed(request) && tryFastPathExport(request, response, options)) return;
     for (const listener of fastifyListeners) listener(request, response);
   });
   return {

@@ -1,7 +1,7 @@
 /** Recognizes the flags and environment variables of all commands. */
 import { connectionSettings } from '../config/client-flags.ts';
 import { gatewaySettings } from '../config/gateway-flags.ts';
-import { nodeSettings, startSettings } from '../config/node-flags.ts';
+import { startSettings } from '../config/node-flags.ts';
 import {
   ConfigError,
   describeUnknownVariables,
@@ -20,7 +20,7 @@ export const settingTables: readonly Settings[] = commands.flatMap((command) => 
  * value for `quorate start` and `init`, but not for a search.
  */
 export const isBooleanFlag = (argument: string, command: string | undefined): boolean =>
-  (command === 'start' || command === 'init' ? [nodeSettings as Settings] : settingTables).some(
+  (command === 'start' || command === 'init' ? [startSettings as Settings] : settingTables).some(
     (settings) => argument.startsWith('--') && settings[argument.slice(2)]?.placeholder === '',
   );
 

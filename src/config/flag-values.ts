@@ -274,6 +274,16 @@ export function parseHost(text: string): string | InvalidValue {
     : host;
 }
 
+/** Parses host names in the form that a Host header is compared in: lowercase, without a port or a trailing dot. */
+export function parseHostNameList(text: string): readonly string[] | InvalidValue {
+  const names = splitList(text.toLowerCase()).map((host) => host.replace(/\.?(?::\d+)?$/, ''));
+  return names.length > 0 && names.every((name) => /^[a-z\d][\w.-]*$/.test(name))
+    ? names
+    : new InvalidValue(
+        'is not a valid list of host names. Use names without a scheme or wildcards, for example traces.example.com',
+      );
+}
+
 /**
  * Splits a list whose items contain no spaces. Tolerates the spaces, newlines and trailing commas that scripts and YAML
  * add.

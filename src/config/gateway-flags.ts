@@ -4,7 +4,7 @@ import { parseUrl, splitList, createChoiceSetting, createFileSetting } from './f
 import { credentialSettings, type NodeCredentials, readNodeCredentials } from './node-credentials.ts';
 import { resolveLimits } from './limit-flags.ts';
 import { rejectOidcWithoutAuth, rejectPortConflicts, type NodeConfig } from './node-config.ts';
-import { nodeSettings } from './node-flags.ts';
+import { checkSettings, nodeSettings } from './node-flags.ts';
 import { ConfigError, toVariableName, readSettings, InvalidValue, getDefaultValue } from './settings.ts';
 import type { Settings, SettingSources } from './settings.ts';
 import { resolveClientTls } from './tls-flags.ts';
@@ -20,6 +20,7 @@ export interface GatewayConfig extends Pick<
   | 'http'
   | 'grpc'
   | 'corsOrigins'
+  | 'hostNames'
   | 'maxConnectionAgeMs'
   | 'maxQueryMs'
   | 'auth'
@@ -143,6 +144,7 @@ export const gatewaySettings = {
   'tls-mode': nodeSettings['tls-mode'],
   'client-certificates': nodeSettings['client-certificates'],
   'cors-origins': nodeSettings['cors-origins'],
+  'allowed-hosts': nodeSettings['allowed-hosts'],
   'max-connection-age': nodeSettings['max-connection-age'],
   'max-query-time': nodeSettings['max-query-time'],
   auth: {
@@ -158,6 +160,7 @@ export const gatewaySettings = {
       'File containing the token that the gateway presents to nodes that use --auth. The token needs the `read` and `write` roles. This token is sent with forwarded exports only if the gateway itself runs with --auth; otherwise, the nodes authenticate the client.',
   },
   'log-level': nodeSettings['log-level'],
+  ...checkSettings,
   'request-bytes-max': nodeSettings['request-bytes-max'],
   'inflation-ratio-max': nodeSettings['inflation-ratio-max'],
   'admission-bytes-max': nodeSettings['admission-bytes-max'],
@@ -198,6 +201,7 @@ export function readGatewayConfig(sources: SettingSources): GatewayConfig {
       headers: { metrics: values['metrics-headers'] ?? {}, logs: values['logs-headers'] ?? {} },
     },
     corsOrigins: values['cors-origins'] ?? [],
+    hostNames: values['allowed-hosts'] ?? [],
     maxQueryMs: values['max-query-time'] ?? getDefaultValue(nodeSettings['max-query-time']),
     maxConnectionAgeMs: values['max-connection-age'] ?? getDefaultValue(nodeSettings['max-connection-age']),
     auth: values.auth ?? null,

@@ -65,6 +65,8 @@ export interface NodeConfig
   readonly peer: Address;
   /** The origins that CORS allows. `*` allows every origin. */
   readonly corsOrigins: readonly string[];
+  /** The names under which clients may reach this server, in lowercase: its own, and those of `--allowed-hosts`. */
+  readonly hostNames: readonly string[];
   /** Whether every client may select any tenant. */
   readonly trustsTenantHeader: boolean;
   /** Approximate time after which clients are asked to reconnect. */
@@ -174,12 +176,6 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
       `Anyone who can reach ${flags} can read and write all spans and reconfigure the cluster. Use --auth FILE to require authentication (${getManualPagePath('security')}).`,
     );
   }
-  const hasClientSecurity = values.auth !== undefined || values.tls !== undefined;
-  if (hasClientSecurity && values['peer-tls'] === undefined && !isLoopback(peer.host)) {
-    warnings.push(
-      `Anyone who can reach --peer ${formatAddress(peer)} can impersonate a node, and read and write all spans. Use --peer-tls DIR to authenticate peers (${getManualPagePath('security')}).`,
-    );
-  }
   // 0 for a joining node, which does not know the size of its cluster.
   const clusterSize = cluster?.size ?? 0;
   if (clusterSize !== 1 && isLoopback(http.host) && !isLoopback(advertised.http.host)) {
@@ -209,6 +205,7 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
     grpc,
     peer,
     corsOrigins: values['cors-origins'] ?? [],
+    hostNames: [id, advertised.http.host, ...(values['allowed-hosts'] ?? [])].map((name) => name.toLowerCase()),
     trustsTenantHeader: values['tenant-header'] ?? false,
     maxQueryMs: values['max-query-time'] ?? getDefaultValue(nodeSettings['max-query-time']),
     maxConnectionAgeMs: values['max-connection-age'] ?? getDefaultValue(nodeSettings['max-connection-age']),
@@ -230,6 +227,10 @@ export function readNodeConfig(sources: SettingSources): { config: NodeConfig; w
     freeSpaceMin: values['free-space-min'] ?? defaultFreeSpaceThreshold,
     limits: resolveLimits(values),
   };
+  if (config.peerTls === null && !isLoopback(peer.host) && values['allow-insecure-peers'] !== true)
+    throw new ConfigError(
+      `Anyone who can reach the peer port at ${formatAddress(peer)} could impersonate a node, and read and write all spans. Use --peer-tls DIR to authenticate peers (${getManualPagePath('security')}). If only the members can reach that port, specify --allow-insecure-peers or set ${toVariableName('allow-insecure-peers')}=true.`,
+    );
   return { config, warnings };
 }
 

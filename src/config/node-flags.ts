@@ -20,6 +20,7 @@ import {
   parseCount,
   parseFreeSpace,
   parseHost,
+  parseHostNameList,
   parseNodeId,
   parseOrigins,
   parseRetentionMs,
@@ -109,7 +110,7 @@ const addressSettings = {
     kind: 'scalar',
     placeholder: 'HOST:PORT',
     description:
-      'Listen address for traffic from other nodes. If you specify a hostname, the node listens on all interfaces. Required with --join, where it is also the address that the other nodes connect to.',
+      'Listen address for traffic from other nodes. If you specify a hostname, the node listens on all interfaces. An address other than loopback requires --peer-tls or --allow-insecure-peers. Required with --join, where it is also the address that the other nodes connect to.',
     parse: parseAddress,
     default:
       "<this node's port in --cluster, on all interfaces, or on loopback if --cluster lists a loopback address for this node>",
@@ -129,8 +130,16 @@ const clientSettings = {
     kind: 'list',
     placeholder: 'ORIGIN,...|*',
     description:
-      'Browser origins that may send and read spans (CORS), for example https://shop.example. `*` allows all origins.',
+      "Browser origins that may send and read spans (CORS), for example https://shop.example. `*` allows all origins. Administration also requires --auth and an administrator's credentials.",
     parse: parseOrigins,
+    default: '<none>',
+  },
+  'allowed-hosts': {
+    kind: 'list',
+    placeholder: 'HOST,...',
+    description:
+      'Host names under which a proxy forwards requests to this server, for example traces.example.com. Without --auth, a server on a loopback address rejects other names in the Host header, except its own, so that a web page cannot reach it through DNS rebinding.',
+    parse: parseHostNameList,
     default: '<none>',
   },
   'max-connection-age': {
@@ -399,12 +408,19 @@ export const configFileSetting = createFileSetting(
   'JSON configuration file. Keys are flag names without the leading dashes.',
 );
 
+/** Makes a server command exit instead of starting. It cannot be set in the config file. */
+export const checkSettings = {
+  'check-settings': createBooleanSetting(
+    'Validates the settings, and for a node the files that they name, and exits with code 0 if they are valid. It opens neither the data directory nor a port, so it can run beside a server that you are about to restart.',
+  ),
+} as const satisfies Settings;
+
 /** Every flag of `quorate start`. */
-export const startSettings = { ...nodeSettings, config: configFileSetting };
+export const startSettings = { ...nodeSettings, config: configFileSetting, ...checkSettings };
 
 /** The groups in which `quorate start --help` and docs/configuration.md show these flags. */
 export const flagGroups: Readonly<Record<string, readonly string[]>> = {
-  'Starting a node': listFlagNames(bootstrapSettings, { config: configFileSetting }),
+  'Starting a node': listFlagNames(bootstrapSettings, { config: configFileSetting }, checkSettings),
   Addresses: listFlagNames(addressSettings, clientSettings),
   Storage: listFlagNames(storageSettings),
   Security: listFlagNames(tlsSettings, authSettings),

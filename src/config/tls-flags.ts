@@ -1,5 +1,5 @@
 /** The TLS flags of `quorate start`. */
-import { parseGlob, createChoiceSetting, parseDirectory } from './flag-values.ts';
+import { parseGlob, createBooleanSetting, createChoiceSetting, parseDirectory } from './flag-values.ts';
 import { type SettingValues, type Settings, rejectOrphanFlags } from './settings.ts';
 
 /** `prefer` also accepts plaintext connections, for use while a running cluster or its clients migrate to TLS. */
@@ -54,6 +54,9 @@ export const tlsSettings = {
     parse: parseDirectory,
     default: '<none>',
   },
+  'allow-insecure-peers': createBooleanSetting(
+    'Lets the peer port listen on an address other than loopback without --peer-tls. Anyone who can reach that port can impersonate a node, and read and write all spans, so use it only where a firewall or a private network admits just the members.',
+  ),
   'peer-tls-mode': createChoiceSetting(
     tlsModes,
     'require',

@@ -443,7 +443,7 @@ describe('cross-origin requests', () => {
   // A 409 means that the request passed the origin check: there is no other node to transfer leadership to.
   test.each([
     ['a non-browser client', 409, {}],
-    ['an allowed origin', 409, { origin: shopOrigin, 'sec-fetch-site': 'cross-site' }],
+    ['an allowed origin without credentials', 403, { origin: shopOrigin, 'sec-fetch-site': 'cross-site' }],
     ['a page served by this node', 409, { origin: 'http://127.0.0.1:9', host: '127.0.0.1:9' }],
     [
       'a page served by this node at localhost',
@@ -462,13 +462,30 @@ describe('cross-origin requests', () => {
       403,
       { origin: 'http://localhost:8', host: 'localhost:9', 'sec-fetch-site': 'same-site' },
     ],
-    ['a DNS rebinding origin', 403, { origin: 'http://evil.example:9', host: 'evil.example:9' }],
   ])('a cluster change from %s gets status %i', async (_, status, headers) => {
     const response = await send({ method: 'POST', path: '/api/v1/cluster/leader', headers });
     expect(response.status).toBe(status);
     const removal = await send({ method: 'DELETE', path: '//api/v1/cluster/members/n9', headers });
     expect(removal.status).toBe(status);
     if (status === 403) expect(response.body.toString()).toContain('is not allowed to modify this cluster');
+  });
+
+  test.each([
+    ['GET', '/api/v1/traces', 403],
+    ['GET', '/metrics', 403],
+    ['GET', '/jaeger/api/services', 403],
+    ['POST', '/v1/traces', 403],
+    ['POST', '/mcp', 403],
+    ['POST', '/api/v1/deletions', 403],
+    ['GET', '/readyz', 200],
+  ] as const)('%s %s for a foreign host name gets status %i', async (method, path, status) => {
+    const response = await send({
+      method,
+      path,
+      headers: { host: 'page.example:9', 'content-type': 'application/json' },
+    });
+    expect(response.status).toBe(status);
+    if (status === 403) expect(response.body.toString()).toContain('--allowed-hosts page.example');
   });
 });
 

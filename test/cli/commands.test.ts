@@ -1,6 +1,6 @@
 /** Runs the commands as a user would, against a mock node with scripted responses. */
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { createServer, type IncomingMessage, type Server } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,6 +9,7 @@ import { version } from '../../src/common/version.ts';
 import { invalidTraceIdMessage } from '../../src/otlp/trace-id.ts';
 import { encodeSpansAsExport } from '../otlp/bytes.ts';
 import { deepTest, sampleCases } from '../support/depth.ts';
+import { createTestDirectory } from '../support/fixtures.ts';
 import { bytesField, fixed64Field } from '../support/protobuf-writer.ts';
 import { checkoutLauncher, runCli } from './run-quorate.ts';
 import { withVersion } from './mock-version.ts';
@@ -733,6 +734,14 @@ describe('quorate cluster add, replace and remove', () => {
 });
 
 describe('a usage error prints one message and exits with 1, or with 78 (EX_CONFIG) for a server command', () => {
+  it('--check-settings validates the files of a node, and creates no data directory', async () => {
+    const data = join(createTestDirectory('check'), 'data');
+    const args = ['start', '--check-settings', '--id', 'n1', '--data', data, '--cluster', 'n1=127.0.0.1:1'];
+    expect(await runCli(args)).toMatchObject({ code: 0 });
+    expect(await runCli([...args, '--auth', `${data}.json`])).toMatchObject({ code: 78 });
+    expect(existsSync(data)).toBe(false);
+  });
+
   it('a node rejects an unknown environment variable', async () => {
     const { code, stderr } = await runCli(['start', '--data', 'x'], { QUORATE_IDD: 'n1' });
     expect({ code, stderr }).toEqual({

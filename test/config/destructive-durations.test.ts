@@ -6,13 +6,15 @@ import { backupSettings } from '../../src/cli/commands/data/backup.ts';
 import { initSettings } from '../../src/cli/commands/server/init-settings.ts';
 import { deleteSettings } from '../../src/cli/commands/trace/trace-delete.ts';
 import { dayMs, hourMs, minuteMs, nsPerMs } from '../../src/common/units.ts';
-import { readNodeConfig } from '../../src/config/node-config.ts';
 import { nodeSettings } from '../../src/config/node-flags.ts';
 import { assertParsed } from '../../src/config/settings.ts';
 
 const nowMs = Date.UTC(2027, 0, 1);
-const flags = { id: 'n1', data: '/d', cluster: 'n1=127.0.0.1:4319', archive: '/a', 'archive-keep': '*=2d' };
-const { config } = readNodeConfig({ flags: { ...flags, retention: '1d' }, environment: {}, readFile: () => '' });
+const config = {
+  archive: { keep: [{ service: '*', days: 2 }] },
+  retention: { ageMs: dayMs, bytes: null },
+  redaction: null,
+};
 
 function parseFlagAgeMs(name: 'from' | 'to', age: string): number {
   const timeMs = Date.parse(assertParsed(deleteSettings[name].parse(age)));

@@ -8,7 +8,12 @@ import { parseTime } from '../../src/config/flag-values.ts';
 import { readGatewayConfig } from '../../src/config/gateway-flags.ts';
 import { type NodeConfig, readNodeConfig } from '../../src/config/node-config.ts';
 
-const requiredFlags = { id: 'n1', data: '/data/n1', cluster: 'n1=10.0.0.1:4319,n2=10.0.0.2:4319,n3=10.0.0.3:4319' };
+const requiredFlags = {
+  id: 'n1',
+  data: '/data/n1',
+  cluster: 'n1=10.0.0.1:4319,n2=10.0.0.2:4319,n3=10.0.0.3:4319',
+  'allow-insecure-peers': 'true',
+};
 const exists = (path: string): boolean => path === '"/data"';
 
 const withVariables = (environment: Record<string, string>): NodeConfig =>
@@ -16,7 +21,11 @@ const withVariables = (environment: Record<string, string>): NodeConfig =>
 const withFlags = (flags: Record<string, string>): NodeConfig =>
   readNodeConfig({ flags: { ...requiredFlags, ...flags }, environment: {}, readFile: () => '' }).config;
 const withFile = (text: string, flags: Record<string, string> = { id: 'n1', data: '/data/n1' }): NodeConfig =>
-  readNodeConfig({ flags: { ...flags, config: '/q.json' }, environment: {}, readFile: () => text }).config;
+  readNodeConfig({
+    flags: { ...flags, 'allow-insecure-peers': 'true', config: '/q.json' },
+    environment: {},
+    readFile: () => text,
+  }).config;
 const dayMs = 86_400_000;
 
 describe('environment variables', () => {
@@ -59,9 +68,9 @@ describe('environment variables', () => {
   );
 
   test('keeps the quotes in a directory name if that directory exists, because an earlier version may have created it', () => {
-    const { id, cluster } = requiredFlags;
+    const { data: _, ...flags } = requiredFlags;
     const resolveDataDirectory = (QUORATE_DATA: string): string =>
-      readNodeConfig({ flags: { id, cluster }, environment: { QUORATE_DATA }, readFile: () => '', exists }).config.data;
+      readNodeConfig({ flags, environment: { QUORATE_DATA }, readFile: () => '', exists }).config.data;
     expect(resolveDataDirectory('"/data"')).toBe(`${process.cwd()}/"/data"`);
     expect(resolveDataDirectory('"/other"')).toBe('/other');
   });

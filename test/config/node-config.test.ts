@@ -11,7 +11,7 @@ import { limits, settableLimits } from '../../src/common/limits.ts';
 import { findNearestName } from '../../src/common/nearest-name.ts';
 
 const cluster = 'n1=10.0.0.1:4319,n2=10.0.0.2:4319,n3=10.0.0.3:4319';
-const requiredFlags = { id: 'n1', data: '/data/n1', cluster };
+const requiredFlags = { id: 'n1', data: '/data/n1', cluster, 'allow-insecure-peers': 'true' };
 
 interface Inputs {
   readonly flags?: Record<string, unknown>;
@@ -61,6 +61,13 @@ describe('setting sources', () => {
     expect(http).toEqual({ host: '::1', port: 4318 });
     expect(formatAddress(http)).toBe('[::1]:4318');
   });
+});
+
+it("a node's host names are its ID, its advertised host and --allowed-hosts", () => {
+  const flags = { ...requiredFlags, advertise: 'db1.example', 'allowed-hosts': 'Traces.example:443, proxy.' };
+  expect(config({ flags }).hostNames).toEqual(['n1', 'db1.example', 'traces.example', 'proxy']);
+  for (const text of ['*', 'https://traces.example'])
+    expect(readError({ flags: { ...requiredFlags, 'allowed-hosts': text } })).toContain('--allowed-hosts');
 });
 
 describe('CORS origins', () => {
@@ -498,10 +505,16 @@ describe('valid but risky configurations', () => {
     ]);
   });
 
-  it('warns if clients are authenticated but peers are not', () => {
-    expect(read({ flags: { ...securedFlags, 'peer-tls': undefined } }).warnings).toEqual([
-      expect.stringMatching(/^Anyone who can reach --peer \[::\]:4319 can impersonate a node, .* Use --peer-tls DIR/),
-    ]);
+  it.each([
+    [{ cluster }],
+    [{ cluster: 'n1=db1.example:4319' }],
+    [{ cluster: 'n1=127.0.0.1:4319', peer: '0.0.0.0:4319' }],
+    [{ join: '10.0.0.2:4319', peer: '10.0.0.1:4319' }],
+  ])('with %j, the peer port needs --peer-tls or an explicit choice', (addresses) => {
+    const flags = { id: 'n1', data: '/data/n1', ...addresses };
+    expect(readError({ flags })).toMatch(/--peer-tls.*--allow-insecure-peers/);
+    expect(config({ flags, environment: { QUORATE_ALLOW_INSECURE_PEERS: 'true' } }).peerTls).toBeNull();
+    expect(config({ flags: { ...flags, 'peer-tls': '/tls' } }).peerTls).not.toBeNull();
   });
 
   it('warns if HTTP listens only on loopback in a multi-host cluster', () => {

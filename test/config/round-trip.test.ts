@@ -45,6 +45,7 @@ const candidates: readonly (readonly [RegExp, readonly string[]])[] = [
   [/^SETTING:/, ['auth:1', 'redaction:2']],
   [/^NAME=/, ['x-team=sre', 'env=prod', 'authorization=Basic%20YQ']],
   [/^HOST:PORT/, ['10.0.0.1:4318', '[::1]:4318']],
+  [/^HOST,/, ['a.example', 'b.example']],
   [/URL|ORIGIN/, ['http://a.example', 'https://b.example:8443', 'nats://a.example', 'nats://b.example:4222']],
   [/BUCKET/, ['/srv/a', 's3://traces/quorate']],
   [/FILE|DIR/, ['/srv/a', '/srv/my files/b']],

@@ -2,7 +2,12 @@
 import { expect, test } from 'vitest';
 import { readNodeConfig } from '../../src/config/node-config.ts';
 
-const requiredFlags = { id: 'n1', data: '/data', cluster: 'n1=10.0.0.1:4319,n2=10.0.0.2:4319,n3=10.0.0.3:4319' };
+const requiredFlags = {
+  id: 'n1',
+  data: '/data',
+  cluster: 'n1=10.0.0.1:4319,n2=10.0.0.2:4319,n3=10.0.0.3:4319',
+  'allow-insecure-peers': 'true',
+};
 const read = (flags: Record<string, string>) =>
   readNodeConfig({ flags: { ...requiredFlags, ...flags }, environment: {}, readFile: () => '{}' });
 

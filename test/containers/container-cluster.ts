@@ -77,6 +77,7 @@ export class ContainerCluster {
       .withNetworkAliases(id)
       .withEnvironment({
         QUORATE_ID: id,
+        QUORATE_ALLOW_INSECURE_PEERS: 'true',
         QUORATE_CLUSTER: this.ids.map((peerId) => `${peerId}=${peerId}:4319`).join(','),
       })
       .withBindMounts([{ source: this.#getVolumeName(id), target: '/data' }])

@@ -94,7 +94,7 @@ test('logs no error when a client disconnects before the response', async () => 
     fetchMetric(gateway.url, `quorate_gateway_requests_in_flight{member="${node.url}"}`);
   const before = await inFlight();
   const socket = connect(Number(new URL(gateway.url).port), '127.0.0.1');
-  socket.write('GET /api/v1/events?timeout=30s HTTP/1.1\r\nhost: gateway\r\n\r\n');
+  socket.write('GET /api/v1/events?timeout=30s HTTP/1.1\r\nhost: localhost\r\n\r\n');
   await eventually('the request to start', async () => (await inFlight()) > before);
   socket.resetAndDestroy();
   await eventually('the request to finish', async () => (await inFlight()) <= before);

@@ -32,6 +32,7 @@ export class TestGateway {
         http: ephemeralAddress,
         grpc: ephemeralAddress,
         corsOrigins: [],
+        hostNames: [],
         logs: (config.signalForwarding?.logs ?? null) === null ? 'all' : 'off',
         signalForwarding: { metrics: null, logs: null },
         maxQueryMs: 1_800_000,

@@ -101,6 +101,7 @@ test('passes settings to the nodes verbatim, and rejects misspelled ones', async
   const statefulSet = objects.find(({ kind }) => kind === 'StatefulSet') as StatefulSet;
   expect(derivePod(statefulSet, 0).environment).toMatchObject({
     QUORATE_RETENTION_BYTES: '40000000000',
+    QUORATE_ALLOW_INSECURE_PEERS: 'true',
     QUORATE_EVENTS_MAX: '30',
     QUORATE_SERVICE_GRAPH: 'true',
     QUORATE_REDACT: 'a "b"',

@@ -91,8 +91,14 @@ test.skipIf(!isRoot)('the package can be installed, upgraded under load, removed
   await clients[0]?.sendAdminRequest('POST', '/api/v1/cluster/leader', { to: 'n1' });
   await eventually('n1 to lead', async () => (await clients[0]?.fetchClusterView())?.leader === 'n1');
   await traffic.waitForAcks(100);
-  await run('systemctl stop quorate@n3');
   const before = await run('systemctl show --property=MainPID quorate');
+  // A setting that the new version rejects leaves the node running.
+  const refused = await machine.run(
+    `echo QUORATE_RETENTION=6m >>/etc/quorate/quorate.env; dpkg --install ${newPackage}`,
+  );
+  expect([refused.code, refused.text]).toEqual([1, expect.stringMatching(/6min[^]*dpkg --configure quorate/)]);
+  expect(await run('systemctl show --property=MainPID quorate')).toBe(before);
+  await run("sed -i '/RETENTION=6m/d' /etc/quorate/quorate.env; systemctl stop quorate@n3");
   const upgrade = run(`dpkg --install ${newPackage} >/root/log; cat /root/log`);
   await eventually('n1 to wait', async () => (await machine.run('cat /root/log')).text.includes('n1 is waiting: '));
   expect(await run('systemctl show --property=MainPID quorate')).toBe(before);

@@ -17,6 +17,10 @@
 {{- $ofCommands := dict "url" "https://localhost:4318" "ca-file" "/tls/ca.crt" "certificate" "/tls" }}
 {{- $settings = merge dict $settings (dict "tls" "/tls" "peer-tls" "/tls" "client-certificates" "optional") $ofCommands }}
 {{- end }}
+{{- /* The network policy admits only the members to the peer port. This is no default of values.yaml, which --reuse-values would ignore. */}}
+{{- if not (hasKey ($settings | default dict) "allow-insecure-peers") }}
+{{- $settings = merge dict ($settings | default dict) (dict "allow-insecure-peers" true) }}
+{{- end }}
 {{- if .Values.alertRules }}
 {{- if get ($settings | default dict) "alert-rules" }}
 {{- fail "alertRules and settings.alert-rules are mutually exclusive" }}

@@ -88,7 +88,7 @@ export interface GrpcServer {
   close(): Promise<void>;
 }
 
-export interface GrpcOptions extends Omit<ServerOptions, 'corsOrigins'>, JaegerDeps {
+export interface GrpcOptions extends Omit<ServerOptions, 'corsOrigins' | 'hostRules'>, JaegerDeps {
   readonly store: Pick<TraceService, 'ready' | 'unconfirmedWriteError'> & {
     /** `signal` is aborted when the call has ended. */
     readonly getScopedReadApi: (

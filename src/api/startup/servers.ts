@@ -8,6 +8,7 @@ import { allowAllAuthorizer } from '../auth/authorizer.ts';
 import { tenantHeaderAuthorizer } from '../auth/tenant-access.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
 import { limits as fixedLimits } from '../../common/limits.ts';
+import { isLoopback } from '../../platform/hosts.ts';
 import type { Address } from '../../platform/pipe.ts';
 import { addJitter, type Random } from '../../platform/random.ts';
 import { getOpenFileLimit } from '../../platform/real/open-files.ts';
@@ -15,7 +16,7 @@ import type { HttpServer } from '../server.ts';
 
 type ServerConfig = Pick<
   NodeConfig,
-  'http' | 'grpc' | 'tls' | 'limits' | 'corsOrigins' | 'maxConnectionAgeMs' | 'maxQueryMs'
+  'http' | 'grpc' | 'tls' | 'limits' | 'corsOrigins' | 'hostNames' | 'maxConnectionAgeMs' | 'maxQueryMs'
 > &
   Partial<Pick<NodeConfig, 'trustsTenantHeader'>>;
 
@@ -39,6 +40,7 @@ export function createServerOptions(config: ServerConfig, { auth, random, ...dep
     signInRoutes: auth.signInRoutes,
     limits: config.limits,
     corsOrigins: config.corsOrigins,
+    hostRules: { isEnforced: auth.authorizer === null && isLoopback(config.http.host), names: config.hostNames },
     maxConnections: Math.floor((getOpenFileLimit() * fixedLimits.connectionsPercentMax) / 100),
     getMaxConnectionAgeMs: () => addJitter(config.maxConnectionAgeMs, random),
     maxQueryMs: config.maxQueryMs,

@@ -62,6 +62,7 @@ beforeAll(async () => {
     clock,
     logger,
     corsOrigins: [pageOrigin],
+    hostRules: { isEnforced: false, names: [] },
     signInRoutes: async (server: FastifyInstance) => {
       const evaluateAccess = (user: User) => ({ sessionUser: user, roles: [], denialReason: null });
       const signInOptions = { audit, clock, logger, signIn: new SignInService({ clock, logger }), evaluateAccess };

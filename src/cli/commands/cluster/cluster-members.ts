@@ -31,7 +31,7 @@ export const clusterAdd = defineClientCommand({
   settings: connectionSettings,
   ignoredFlags: ['force'],
   examples: {
-    '$0 start --id n4 --data ./data/n4 --join 10.0.0.1:4319 --peer 10.0.0.4:4319': '',
+    '$0 start --id n4 --data ./data/n4 --join 10.0.0.1:4319 --peer 10.0.0.4:4319 --peer-tls ./certs/n4': '',
     '$0 cluster add n4': '',
   },
   run: ({ url }, { id }) => addMember(url, { id: String(id) }, `${String(id)} was added`),

@@ -5,6 +5,7 @@ import { controlHeapHeadroom } from '../../../platform/real/heap-headroom.ts';
 import { extractFlags, rejectExtraArguments, toYargsOptions, printWarning, type Command } from '../../command.ts';
 import { waitForStopSignal, stopAndExit } from '../../shutdown.ts';
 import { readTextFile } from '../../files.ts';
+import { finishCheck, splitCheckFlag } from './settings-check.ts';
 
 export const gatewayCommand: Command = {
   command: 'gateway',
@@ -23,12 +24,14 @@ export const gatewayCommand: Command = {
   handler: async (argv) => {
     rejectExtraArguments('gateway', argv);
     controlHeapHeadroom();
+    const { isCheckOnly, flags } = splitCheckFlag(extractFlags(argv));
     const config = readGatewayConfig({
-      flags: extractFlags(argv),
+      flags,
       environment: process.env,
       readFile: readTextFile,
       warn: printWarning,
     });
+    if (isCheckOnly) finishCheck();
     // Loaded on demand, so that invalid settings are reported without delay.
     const { createLogger } = await import('../../log.ts');
     const log = createLogger({ id: 'gateway', level: config.logLevel });

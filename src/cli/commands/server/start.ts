@@ -2,9 +2,10 @@
 import { existsSync } from 'node:fs';
 import type { Options } from 'yargs';
 import { readNodeConfig } from '../../../config/node-config.ts';
-import { flagGroups, nodeSettings, startSettings } from '../../../config/node-flags.ts';
+import { checkSettings, flagGroups, nodeSettings, startSettings } from '../../../config/node-flags.ts';
 import { limits } from '../../../common/limits.ts';
 import type { RunningNode } from '../../../node.ts';
+import { realClock } from '../../../platform/real/clock.ts';
 import { preserveDataOwner } from '../../../platform/real/data-owner.ts';
 import { enableAdaptiveHeapTuning } from '../../../platform/real/heap-growth.ts';
 import {
@@ -17,6 +18,7 @@ import {
 } from '../../command.ts';
 import { waitForStopSignal, stopAndExit } from '../../shutdown.ts';
 import { readTextFile } from '../../files.ts';
+import { finishCheck, splitCheckFlag } from './settings-check.ts';
 
 /** The flags that `--help` shows. `--help-all` adds the others. */
 const commonFlags: ReadonlySet<string> = new Set<keyof typeof startSettings>([
@@ -33,6 +35,7 @@ const commonFlags: ReadonlySet<string> = new Set<keyof typeof startSettings>([
   'archive',
   'tls',
   'peer-tls',
+  'allow-insecure-peers',
   'auth',
   'log-level',
 ]);
@@ -48,17 +51,17 @@ const listOptions = (): Record<string, Options> =>
 export const startCommand: Command = {
   command: 'start',
   describe: 'Run a node',
-  settingTables: [nodeSettings],
+  settingTables: [nodeSettings, checkSettings],
   builder: (parser) =>
     Object.entries(flagGroups)
       .reduce((groupedParser, [title, names]) => groupedParser.group(names, `${title}:`), parser.options(listOptions()))
       .showHidden('help-all', 'Show help with all flags')
       .example(
-        '$0 start --id n1 --data ./data/n1 \\\n  --cluster n1=10.0.0.1:4319,n2=10.0.0.2:4319,n3=10.0.0.3:4319',
+        '$0 start --id n1 --data ./data/n1 --peer-tls ./certs/n1 \\\n  --cluster n1=10.0.0.1:4319,n2=10.0.0.2:4319,n3=10.0.0.3:4319',
         '',
       )
       .epilogue(
-        'Run the example on three machines, setting --id to n1, n2 and n3 respectively. To run three nodes on this machine instead, use `quorate dev`.\n\n' +
+        'Run the example on three machines, setting --id to n1, n2 and n3 respectively. `quorate certificates create` issues their certificates. To run three nodes on this machine instead, use `quorate dev`.\n\n' +
           `\`quorate start --help\` shows only the common flags. For all of them, run \`quorate start --help-all\`, or see ${formatDocsCommand('configuration')}.`,
       ),
   handler: async (argv) => {
@@ -67,8 +70,9 @@ export const startCommand: Command = {
     // F4 in docs/protocol.md).
     process.env['UV_THREADPOOL_SIZE'] ??= String(limits.threadPoolSize);
     enableAdaptiveHeapTuning();
+    const { isCheckOnly, flags } = splitCheckFlag(extractFlags(argv));
     const { config, warnings } = readNodeConfig({
-      flags: extractFlags(argv),
+      flags,
       environment: process.env,
       readFile: readTextFile,
       warn: printWarning,
@@ -78,6 +82,11 @@ export const startCommand: Command = {
     const { createLogger } = await import('../../log.ts');
     const log = createLogger({ id: config.id, level: config.logLevel });
     for (const warning of warnings) log.warn(warning);
+    if (isCheckOnly) {
+      const { openApiResources } = await import('../../../api/startup/api-resources.ts');
+      await openApiResources(config, realClock, log);
+      finishCheck();
+    }
     // On macOS, neither LevelDB's fsync nor O_DSYNC flushes the drive's cache.
     if (process.platform !== 'linux')
       log.warn(
