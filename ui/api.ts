@@ -18,11 +18,19 @@ export class ApiError extends Error {
   readonly suggestion: string | null;
   /** Whether a query that needs too much memory would succeed as an estimate. */
   readonly canEstimate: boolean;
+  /** Whether the time range needs the archive, which cannot answer the query. */
+  readonly needsArchive: boolean;
 
   constructor(
     code: string,
     message: string,
-    details: { position?: number; length?: number; suggestion?: string | null; canEstimate?: boolean } = {},
+    details: {
+      position?: number;
+      length?: number;
+      suggestion?: string | null;
+      canEstimate?: boolean;
+      needsArchive?: boolean;
+    } = {},
   ) {
     super(message);
     this.code = code;
@@ -30,6 +38,7 @@ export class ApiError extends Error {
     this.length = details.length ?? 0;
     this.suggestion = details.suggestion ?? null;
     this.canEstimate = details.canEstimate === true;
+    this.needsArchive = details.needsArchive === true;
   }
 }
 
@@ -153,6 +162,9 @@ export async function getJson<Body>(
   const response = await sendRequest(buildRequestPath(path, parameters), signal === undefined ? {} : { signal });
   return (await response.json()) as Body;
 }
+
+/** For the overview pages, which read only the log, and mark the time that it lacks. */
+export const logOnly = { archive: 'false' } as const;
 
 /** Like `getJson`, but adds `hasExpired` if part of the requested time range is no longer stored. */
 export async function getRangeJson<Body>(

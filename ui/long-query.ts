@@ -60,7 +60,12 @@ export async function runLongQuery<Body>(
   return { body: outcome.body, gaps, headers: response.headers };
 }
 
-export type MarkedBody<Body> = Body & { readonly hasExpired?: boolean; readonly isPart?: true };
+export type MarkedBody<Body> = Body & {
+  readonly hasExpired?: boolean;
+  /** See `addExpiredTime`. */
+  readonly expiredToMs?: number;
+  readonly isPart?: true;
+};
 
 /** Like `getRangeJson`, but for a long query. */
 export async function getLongJson<Body extends object>(

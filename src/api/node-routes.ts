@@ -42,6 +42,7 @@ import { zipkinIngestRoutes } from './zipkin/ingest-routes.ts';
 import { zipkinRoutes } from './zipkin/zipkin-routes.ts';
 import { teamSettingsRoutes } from './ui/team-settings.ts';
 import { joinRoutes } from './query/join-routes.ts';
+import { applyPreviousArchiveDefault } from './v1/archive-parameter.ts';
 
 /** Creates the HTTP server of a node, without starting to listen. */
 export const createServer = (options: ApiOptions): Promise<HttpServer> =>
@@ -86,6 +87,7 @@ export async function registerReadRoutes(
   options: Pick<ApiOptions, 'checkQuery' | 'clock' | 'executor' | 'json' | 'logger' | 'metrics' | 'prices'> & QueryDeps,
 ): Promise<void> {
   checkQueryParameters(server);
+  applyPreviousArchiveDefault(server);
   checkSubmittedQueries(server, options.checkQuery);
   const readerFactory = new SpanReaderFactory(options);
   await server.register(traceRoutes, options);

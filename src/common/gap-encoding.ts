@@ -10,6 +10,7 @@ import {
   hasGap,
   isPermanentGap,
   listFaults,
+  type LogRange,
   mergeGaps,
   notSearchedReasons,
   selectGaps,
@@ -40,8 +41,16 @@ function formatItem(gap: Gap): string {
   if (gap.kind === 'unrecognized') return gap.item;
   const { kind, ...parameters } =
     gap.kind === 'faulty-file' ? { kind: gap.kind, file: gap.fault.name, problem: gap.fault.problem } : gap;
-  const pairs = Object.entries<string | true>(parameters).map(([name, value]) => `${name}=${encodeValue(`${value}`)}`);
+  const pairs = Object.entries<string | number | true>(parameters).map(
+    ([name, value]) => `${name}=${encodeValue(`${value}`)}`,
+  );
   return [kind, ...pairs].join('; ');
+}
+
+function parseLogRange({ logFromMs = '', logToMs = '' }: Readonly<Record<string, string>>): Partial<LogRange> {
+  const isTime = (text: string): boolean => /^\d{1,15}$/.test(text);
+  if (!isTime(logFromMs)) return {};
+  return { logFromMs: Number(logFromMs), ...(isTime(logToMs) && { logToMs: Number(logToMs) }) };
 }
 
 function parseItem(item: string): Gap {
@@ -53,7 +62,7 @@ function parseItem(item: string): Gap {
   switch (kind) {
     case 'expired':
       if (parameters['undecided'] === 'true') return undecidedGap;
-      return parameters['archived'] === 'true' ? archivedGap : { kind };
+      return parameters['archived'] === 'true' ? { ...archivedGap, ...parseLogRange(parameters) } : { kind };
     case 'more-pages':
     case 'expiry-unknown':
     case 'lost':

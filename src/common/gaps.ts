@@ -12,15 +12,22 @@ import { QuorateError } from './errors.ts';
 export const notSearchedReasons = ['search', 'limit', 'sample', 'time'] as const;
 export type NotSearchedReason = (typeof notSearchedReasons)[number];
 
+/** The part of a read's time range for which the log has every span, so that the read does not need the archive. */
+export interface LogRange {
+  readonly logFromMs: number;
+  /** Exclusive. Present if the archive has later spans, from a clock that was ahead. */
+  readonly logToMs?: number;
+}
+
 export type Gap =
   /** The rest of the trace, or of the search result, is on later pages. */
   | { readonly kind: 'more-pages' }
   /**
-   * Retention has removed data from the places that the read covers. With `archived`, the archive has some of it. With
-   * `undecided`, a gateway has omitted stored traces whose match depends on that data. Those are parameters, and
-   * accompany the plain gap, because released clients fail on a kind that they do not know.
+   * Retention has removed data from the places that the read covers. With `archived`, the read covers only the log,
+   * and the archive has some of that data. With `undecided`, a gateway has omitted stored traces whose match depends on
+   * it. Those are parameters, and accompany the plain gap, because released clients fail on a kind that they do not know.
    */
-  | { readonly kind: 'expired'; readonly archived?: true; readonly undecided?: true }
+  | ({ readonly kind: 'expired'; readonly archived?: true; readonly undecided?: true } & Partial<LogRange>)
   /** The node lacks its expiry markers, so the trace may be partly expired (rule P14). */
   | { readonly kind: 'expiry-unknown' }
   /** An operator has accepted that archived data is gone. */
@@ -61,13 +68,29 @@ export const archivedGap = { kind: 'expired', archived: true } as const satisfie
 
 export const isArchivedGap = (gap: Gap): boolean => gap.kind === 'expired' && gap.archived === true;
 
+/** Returns the range that the logs of all cells cover, or null if a gap does not state it, as in release 1.2.0. */
+export function findLogRange(gaps: readonly Gap[]): LogRange | null {
+  const archivedGaps = selectGaps(gaps, 'expired').filter(isArchivedGap);
+  const logFromMs = Math.max(...archivedGaps.map((gap) => gap.logFromMs ?? Infinity));
+  const logToMs = Math.min(...archivedGaps.map((gap) => gap.logToMs ?? Infinity));
+  if (!Number.isFinite(logFromMs)) return null;
+  return Number.isFinite(logToMs) ? { logFromMs, logToMs } : { logFromMs };
+}
+
+/** For example, `from 2027-01-03T12:00:00Z on`. */
+export function formatLogRange({ logFromMs, logToMs }: LogRange): string {
+  // oxlint-disable-next-line no-restricted-globals -- Formats a time without reading the clock.
+  const format = (ms: number): string => new Date(ms).toISOString().replace('.000', '');
+  return `from ${format(logFromMs)} ${logToMs === undefined ? 'on' : `to ${format(logToMs)}`}`;
+}
+
 export const undecidedGap = { kind: 'expired', undecided: true } as const satisfies Gap;
 
 export const isUndecidedGap = (gap: Gap): boolean => gap.kind === 'expired' && gap.undecided === true;
 
 /** Whether a result has all that was asked for. A request without a start asks only for the spans that still exist. */
 export const isCompleteDespite = (gaps: readonly Gap[], { hasStart }: { readonly hasStart: boolean }): boolean =>
-  gaps.every((gap) => !hasStart && isPermanentGap(gap) && !isArchivedGap(gap) && !isUndecidedGap(gap));
+  gaps.every((gap) => !hasStart && isPermanentGap(gap) && !isUndecidedGap(gap));
 
 export const toFaultGaps = (faults: Iterable<FileFault>): Gap[] =>
   Array.from(faults, (fault) => ({ kind: 'faulty-file', fault }));
@@ -125,6 +148,9 @@ export const splitRecordsMessage =
 export const undecidedTracesMessage =
   'The result omits stored traces whose missing spans may have expired in another cell: narrow the time range, or query each cell.';
 
+const describeUnreadArchive = (range: LogRange | null): string =>
+  `Part of this time range is only in the archive, which was not read.${range === null ? '' : ` The log covers the time ${formatLogRange(range)}.`}`;
+
 /** Returns the warnings for protocols that report gaps as text. */
 export function describeGaps(gaps: readonly Gap[], subject: 'trace' | 'time range' = 'trace'): string[] {
   const mayBeMissing = `Part of this ${subject} may be missing`;
@@ -136,8 +162,7 @@ export function describeGaps(gaps: readonly Gap[], subject: 'trace' | 'time rang
         return `This ${subject} is too large for this API, so only its first spans are shown. Open it in the Quorate UI to see all of it.`;
       case 'expired':
         if (isUndecidedGap(gap)) return undecidedTracesMessage;
-        if (gaps.some(isArchivedGap))
-          return `Part of this ${subject} has expired from the log, and is in the archive: add --archive, or archive=true over HTTP.`;
+        if (gaps.some(isArchivedGap)) return describeUnreadArchive(findLogRange(gaps));
         // Spans that have left the log may be intact in the unreachable archive.
         return hasGap(gaps, 'archive-unreachable', 'lost') ? null : `Part of this ${subject} has expired.`;
       case 'expiry-unknown':

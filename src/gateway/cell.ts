@@ -28,6 +28,7 @@ import {
   type SocketResponse,
 } from './member.ts';
 import { RetryBudget } from './retry-budget.ts';
+import { minuteMs } from '../common/units.ts';
 
 export interface CellRequest extends MemberRequest {
   /**
@@ -184,6 +185,15 @@ export class Cell {
   /** The time from which this gateway knows the routing history of every member. */
   get routingKnownFromMs(): number {
     return Math.max(...this.knownMembers.map((member) => member.routingKnownFromMs));
+  }
+
+  /** Predicts from the last probes whether the archive has spans from this time on that the log lacks. */
+  mayHaveArchivedSince(fromMs: number): boolean {
+    // Allows for the age of the status, and for clocks of senders that are ahead.
+    const marginMs = 2 * minuteMs;
+    return this.members.some(
+      ({ status }) => status?.archive != null && fromMs < (status.retention?.trimmedToMs ?? -Infinity) + marginMs,
+    );
   }
 
   /** Whether any member has trace alert rules or per-service `--archive-keep` rules. True until one has reported. */

@@ -14,7 +14,7 @@ import { Pool } from 'undici';
 import { Backoff } from '../platform/backoff.ts';
 import { busyHeader } from '../api/http/error-responses.ts';
 import { uploadProgressHeaders } from '../api/http/upload-progress.ts';
-import { gatewayHeader } from '../api/auth/authorizer.ts';
+import { gatewayHeader, gatewayRevision } from '../api/auth/authorizer.ts';
 import { cellQueryHeader, isLongQueryUrl } from '../api/query/cell-stream.ts';
 import { toError, QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
@@ -60,7 +60,7 @@ export interface MemberStatus
     Partial<
       Pick<
         ApiResponse<'getClusterStatus'>,
-        'policy' | 'alertRules' | 'archive' | 'modeEpoch' | 'configurationIndex' | 'commitIndex'
+        'policy' | 'alertRules' | 'archive' | 'retention' | 'modeEpoch' | 'configurationIndex' | 'commitIndex'
       >
     > {
   readonly disk: ApiResponse<'getClusterStatus'>['disk'] | null;
@@ -205,7 +205,7 @@ export class Member {
       const pendingResponse = pool.request({
         method,
         path,
-        headers: { ...headers, [gatewayHeader]: '1', ...(onProgress && uploadProgressHeaders) },
+        headers: { ...headers, [gatewayHeader]: gatewayRevision, ...(onProgress && uploadProgressHeaders) },
         body,
         signal,
         onInfo: () => {
@@ -280,7 +280,7 @@ export class Member {
     const body: Buffer[] = [];
     let bodyBytes = 0;
     this.#pools.streams.dispatch(
-      { method: 'GET', path, headers: { ...headers, [gatewayHeader]: '1' }, upgrade: 'websocket' },
+      { method: 'GET', path, headers: { ...headers, [gatewayHeader]: gatewayRevision }, upgrade: 'websocket' },
       {
         onRequestStart: () => undefined,
         onRequestUpgrade: (_, status, responseHeaders, socket) => {
@@ -343,7 +343,7 @@ export class Member {
       const { statusCode, headers, body } = await this.#pools.probes.request({
         method: 'GET',
         path: statusPath,
-        headers: { ...authorization, [gatewayHeader]: '1', [routingHeader]: '1' },
+        headers: { ...authorization, [gatewayHeader]: gatewayRevision, [routingHeader]: '1' },
         signal: controller.signal,
       });
       const text = await body.text();

@@ -5,7 +5,7 @@
  */
 import type { ReadableArchive } from '../archive/archive-reader.ts';
 import { findKeptFromMs } from '../archive/kept-traces.ts';
-import { archivedGap, type Gap } from '../common/gaps.ts';
+import type { Gap } from '../common/gaps.ts';
 import { nsPerMs } from '../common/units.ts';
 import type { TraceCondition } from '../query/language/query.ts';
 import type { TimeRangeNs } from '../query/time/time-range.ts';
@@ -43,24 +43,36 @@ export class RangeCoverage {
     return this.#deps.archivedTimes.prepare();
   }
 
+  /** Returns the gaps of a read of the log that the archive would close. */
+  findArchivedGaps(time: TimeRangeNs): readonly Gap[] {
+    const gap = this.#deps.archivedTimes.findGap(time, this.#deps.visibility);
+    return gap === null ? [] : [{ kind: 'expired' }, gap];
+  }
+
   findGaps(read: CoveredRead): readonly Gap[] {
-    const { context, archive, archivedTimes, visibility } = this.#deps;
+    const { context, archive } = this.#deps;
     const { time, files } = read;
     const baseIndex = context.log.base?.position.index ?? emptyLog.index;
-    const isArchived = files === undefined && archivedTimes.hasSpans(time, visibility);
-    const archivedGaps: Gap[] = isArchived ? [{ kind: 'expired' }, archivedGap] : [];
+    const archivedGaps = files === undefined ? this.findArchivedGaps(time) : [];
     const lostFiles = (archive?.getLostFiles() ?? []).filter(({ first }) => first <= baseIndex);
     if (estimateArchiveScan(lostFiles, time).files > 0) return [{ kind: 'lost' }, ...archivedGaps];
     const hasExpired = this.getRetainedFromMs(read) > Number(time.fromNs / nsPerMs);
-    return hasExpired && !isArchived ? [{ kind: 'expired' }] : archivedGaps;
+    return hasExpired && archivedGaps.length === 0 ? [{ kind: 'expired' }] : archivedGaps;
+  }
+
+  /** A read of the log is as complete as one with the archive, if that has no spans in its range. */
+  #listIrrelevantFiles(time: TimeRangeNs, baseMs: number): readonly ArchivedFile[] {
+    const { archive, archivedTimes } = this.#deps;
+    if (archive === null || baseMs <= Number(time.fromNs / nsPerMs)) return [];
+    return this.findArchivedGaps(time).length === 0 ? archivedTimes.listFilesBeforeLog() : [];
   }
 
   /** Returns the entry time since which the sources have every selected span, or 0 if none has expired. */
-  getRetainedFromMs({ time, traces, files = [] }: CoveredRead): number {
+  getRetainedFromMs({ time, traces, files }: CoveredRead): number {
     const { context, archive, visibility } = this.#deps;
     const { log, archiveJournal, platform } = context;
-    const [oldest] = files;
     if (log.base === null || log.base.position.index === emptyLog.index) return 0;
+    const [oldest] = files ?? this.#listIrrelevantFiles(time, log.base.timeMs);
     if (oldest === undefined) return log.base.timeMs;
     const oldestMs = oldest.first <= emptyLog.index + 1 ? 0 : oldest.firstMs;
     const completeFromMs = Math.max(oldestMs, archive?.getCompleteFromMs() ?? 0);

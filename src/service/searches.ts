@@ -7,27 +7,42 @@
 import { type ReadableArchive, requireStillArchived } from '../archive/archive-reader.ts';
 import { type FileContentKind, isHeldByOtherTenant, selectFiles } from '../archive/file-name.ts';
 import type { FileFault } from '../common/archive-faults.ts';
-import { badRequest, QuorateError, toError } from '../common/errors.ts';
+import { QuorateError, toError } from '../common/errors.ts';
 import type { ArchiveScanEstimate } from '../common/api-types.ts';
 import { type Gap, listFaults, mergeGaps, toFaultGaps } from '../common/gaps.ts';
 import { limits } from '../common/limits.ts';
 import { nsPerMsNumber } from '../common/units.ts';
 import { type AgentUsage, computeAgentUsage, type UsageRequest } from '../query/agents/agent-usage.ts';
 import { type TraceComparison, type TraceComparisonRequest, compareTraces } from '../query/compare/compare-traces.ts';
-import type { Query } from '../query/language/query.ts';
+import { createNoArchiveError } from '../query/archive-support.ts';
+import type { Query, TraceCondition } from '../query/language/query.ts';
 import type { ReadView, TraceFinder } from '../query/read-view.ts';
 import { PartialTraceFilter } from '../query/search/partial-traces.ts';
-import { type RankedSummary, search, type SearchOptions, type SearchResults } from '../query/search/search.ts';
+import { createMatchTest } from '../query/search/match-test.ts';
+import {
+  createFirstPosition,
+  type RankedSummary,
+  search,
+  type SearchOptions,
+  type SearchPosition,
+  type SearchResults,
+} from '../query/search/search.ts';
 import { getStartUpperBound, type TimeRangeNs, toRecordTimeRange } from '../query/time/time-range.ts';
 import { emptyLog, type LogIndex } from '../raft/types.ts';
 import type { ArchivedFile } from '../store/log/archive-record.ts';
 import { withArchive } from './archive/archive-scan/archive-view.ts';
 import { createArchiveFinder, estimateArchiveScan } from './archive/archive-finder.ts';
-import { type Consistency, type Freshness, type ReadContext, readWithConsistency } from './views/consistency.ts';
+import {
+  type Consistency,
+  type Freshness,
+  type ReadContext,
+  readWithConsistency,
+  withFreshness,
+} from './views/consistency.ts';
 import { decodePageToken, encodePageToken, type SearchContinuation } from './page-token.ts';
 import { canMatchPartialTrace, canMissingDataPreventMatch, dependsOnWholeTrace } from './partial-match.ts';
 import type { ReadSnapshot } from './views/read-snapshot.ts';
-import type { ReadViewFactory } from './views/read-views.ts';
+import type { OpenView, ReadViewFactory } from './views/read-views.ts';
 import { TraceTail } from './trace-tail.ts';
 import type { RangeCoverage } from './range-coverage.ts';
 import { withRangeGaps } from './range-gaps.ts';
@@ -48,6 +63,10 @@ export interface SearchPageRequest {
   readonly includesPartialTraces?: boolean;
   /** If present, the archive is searched too, and this signal aborts the search when the client disconnects. */
   readonly archive?: AbortSignal;
+  /** With `archive`, omits the traces that the same search returns without it. */
+  readonly omitsLogMatches?: boolean;
+  /** Gives the last page a `createRestartToken`. */
+  readonly isRestartable?: boolean;
 }
 
 export interface SearchPageEnd {
@@ -59,6 +78,16 @@ export interface SearchPageEnd {
   readonly isTruncated: boolean;
   /** The archive files that this page could not read and, on the last page, the gaps of the time range. */
   readonly gaps: readonly Gap[];
+  /** Set if the log has no further matches, and `next` leads into the archive. */
+  readonly isArchiveNext?: true;
+  /** Returns the token of a first page with the same snapshot and time range. */
+  readonly createRestartToken?: () => string;
+}
+
+/** What a search selects. */
+export interface SearchCriteria {
+  readonly traces: TraceCondition;
+  readonly time: TimeRangeNs;
 }
 
 /** Yields the traces of a page as they are found. Call `return` to abandon it. */
@@ -80,10 +109,18 @@ export interface CombinedTraceOptions {
 
 /** Information about the archive that is collected while a page is searched. */
 interface ArchivePageState {
+  /** The files that are searched. */
+  readonly files: readonly ArchivedFile[];
   /** The IDs of traces that have archived spans. */
   readonly archivedIds: Set<string>;
   /** The files that could not be read, by name. */
   readonly skipped: Map<string, FileFault>;
+}
+
+interface ArchiveSourceOptions {
+  readonly snapshot: ReadSnapshot;
+  readonly signal: AbortSignal;
+  readonly isOmitted?: ((traceId: Uint8Array) => Promise<boolean>) | undefined;
 }
 
 export interface ArchiveSearchDeps {
@@ -180,9 +217,48 @@ export class SearchService {
       const { coverage } = this.#archiveDeps;
       await coverage.prepare();
       const partialTraces = createPartialTraceFilter(view);
-      const findRangeGaps = (time: TimeRangeNs) => mergeGaps(coverage.findGaps({ time }), partialTraces?.gaps ?? []);
+      const findRangeGaps = (time: TimeRangeNs, traces?: TraceCondition) =>
+        mergeGaps(coverage.findGaps({ time, traces }), partialTraces?.gaps ?? []);
       return read({ ...view, partialTraces, findRangeGaps });
     });
+  }
+
+  /** Like `withSearchView`, for a view whose searches also find archived traces. It cannot be part of a long query. */
+  withArchiveSearchView<Result extends object>(
+    criteria: SearchCriteria,
+    consistency: Consistency | null,
+    read: (options: SearchOptions) => Promise<Result>,
+  ): Promise<Result & Freshness> {
+    const controller = new AbortController();
+    const { signal } = controller;
+    return this.#read({ archive: signal }, consistency, async (context) => {
+      const opened = await this.#views.open(context, { kind: 'archive-search' });
+      // A search checks its deadline only between its queries of DuckDB.
+      const cancelTimer = this.#views.node.context.platform.clock.after(2 * limits.archiveSearchMs, () =>
+        controller.abort(new QuorateError('unavailable', 'archive search timed out: narrow the time range')),
+      );
+      try {
+        const state = await this.#createArchiveState();
+        const remote = this.#createArchiveSource(criteria.traces, state, { snapshot: opened.snapshot, signal });
+        const result: Result & Partial<Freshness> = await read({ ...opened.view, ...remote });
+        const faultGaps = await this.#checkArchiveSearch(state, context, opened, { ...criteria, searchedToNs: null });
+        const rangeGaps = this.#archiveDeps.coverage.findGaps({ ...criteria, files: state.files });
+        return { ...result, gaps: mergeGaps(result.gaps ?? [], rangeGaps, faultGaps) };
+      } finally {
+        cancelTimer();
+        opened.release();
+      }
+    });
+  }
+
+  /** Returns the gaps that a read of the log would have because of the archive. It reads no spans. */
+  async findArchivedGaps(time: TimeRangeNs): Promise<readonly Gap[]> {
+    const { archive, coverage } = this.#archiveDeps;
+    // A node that has copied the log can still lack part of the archive's journal.
+    const baseMs = this.#views.node.context.log.base?.timeMs ?? 0;
+    if (this.#baseIndex > emptyLog.index && Number(time.fromNs) < baseMs * nsPerMsNumber) await archive?.files();
+    await coverage.prepare();
+    return coverage.findArchivedGaps(time);
   }
 
   #addArchive(view: ReadView): Promise<SearchOptions> {
@@ -276,37 +352,59 @@ export class SearchService {
 
   /** Like `readWithConsistency`, but gives an archive search a longer deadline. */
   async #read<Result extends object>(
-    { archive }: SearchPageRequest,
+    { archive }: Pick<SearchPageRequest, 'archive'>,
     consistency: Consistency | null,
     read: (context: ReadContext) => Promise<Result>,
     onLateResult?: (result: Result) => void,
   ): Promise<Result & Freshness> {
     if (archive === undefined) return this.#views.withContext(consistency, read, onLateResult);
-    if (this.#archiveDeps.archive === null)
-      throw badRequest('this node has no archive: search without archive=true, or start all nodes with --archive');
+    if (this.#archiveDeps.archive === null) throw createNoArchiveError();
     const { context, ...freshness } = await readWithConsistency(this.#views.node, consistency, async (readContext) => ({
       context: readContext,
     }));
     const deadlineMs = this.#views.node.context.platform.clock.monotonicMs() + limits.archiveSearchMs;
-    return { ...(await read({ ...context, deadlineMs })), ...freshness };
+    return withFreshness<Result>(await read({ ...context, deadlineMs }), freshness);
+  }
+
+  async #createArchiveState(): Promise<ArchivePageState> {
+    return { files: await this.#listFilesBeforeLog(), archivedIds: new Set(), skipped: new Map() };
+  }
+
+  /**
+   * Returns the gaps of the files that a search could not read. Rejects with `unavailable` if spans have moved while it
+   * ran. `searchedToNs` is null once the whole range has been searched.
+   */
+  async #checkArchiveSearch(
+    { files, skipped }: ArchivePageState,
+    { group }: ReadContext,
+    { view, base }: OpenView,
+    { time, searchedToNs }: { readonly time: TimeRangeNs; readonly searchedToNs: bigint | null },
+  ): Promise<Gap[]> {
+    // A pin keeps entries readable, but does not keep the index windows through which a search finds them.
+    if (group.index.first > base + 1)
+      await this.#requireNoNewFiles(files, { ...time, fromNs: searchedToNs ?? time.fromNs });
+    const faults = [...skipped.values()];
+    if (this.#archiveDeps.archive !== null) await requireStillArchived(this.#archiveDeps.archive, files, faults);
+    if (searchedToNs === null) faults.push(...(await this.#findUnadoptedFaults(time)));
+    return toFaultGaps(view.visibility.maskFaults(faults));
   }
 
   /** Adapts the archive to the search engine's interface for remote sources. */
   #createArchiveSource(
-    { archive: signal, query }: SearchPageRequest,
-    files: readonly ArchivedFile[],
-    { archivedIds, skipped }: ArchivePageState,
-    snapshot: ReadSnapshot,
+    traces: TraceCondition,
+    { files, archivedIds, skipped }: ArchivePageState,
+    { snapshot, signal, isOmitted }: ArchiveSourceOptions,
   ): Pick<SearchOptions, 'remote'> {
     const { archive, readCombinedTrace } = this.#archiveDeps;
-    if (signal === undefined || archive === null) return {};
-    const options = { snapshot, requiresAllFiles: canMissingDataPreventMatch(query.traces) };
+    if (archive === null) return {};
+    const options = { snapshot, requiresAllFiles: canMissingDataPreventMatch(traces) };
     const read = async (traceId: Uint8Array): Promise<readonly Uint8Array[]> => {
+      if ((await isOmitted?.(traceId)) === true) return [];
       const { slices, isArchived, gaps } = await readCombinedTrace(traceId, options);
       const skippedFiles = listFaults(gaps);
       if (isArchived) archivedIds.add(traceId.toHex());
       for (const fault of skippedFiles) skipped.set(fault.name, fault);
-      return skippedFiles.length === 0 || canMatchPartialTrace(query.traces, slices, skippedFiles) ? slices : [];
+      return skippedFiles.length === 0 || canMatchPartialTrace(traces, slices, skippedFiles) ? slices : [];
     };
     const { tenants } = this.#views.visibility;
     const createFinder = (kind: FileContentKind): TraceFinder =>
@@ -322,47 +420,50 @@ export class SearchService {
     context: ReadContext,
   ): TraceStream {
     const kind = request.archive === undefined ? 'search' : 'archive-search';
-    const { view, snapshot, base, release } = await this.#views.open(context, {
+    const opened = await this.#views.open(context, {
       kind,
       timeBudgetMs: request.timeBudgetMs,
       snapshot: continuation?.snapshot,
     });
+    const { view, snapshot, release } = opened;
     try {
       const { deadlineMs } = context;
       const time = continuation?.time ?? request.time;
       const startMs = view.clock.monotonicMs();
       const { coverage } = this.#archiveDeps;
       if (request.archive === undefined) await coverage.prepare();
-      const files = request.archive === undefined ? [] : await this.#listFilesBeforeLog();
-      const archiveState: ArchivePageState = { archivedIds: new Set(), skipped: new Map() };
+      const criteria = { traces: request.query.traces, time };
+      const archiveState = request.archive && (await this.#createArchiveState());
+      const isOmitted =
+        request.omitsLogMatches === true
+          ? createMatchTest(criteria, { ...view, partialTraces: createPartialTraceFilter(view) })
+          : undefined;
       const omitsPartialTraces = request.archive === undefined && request.includesPartialTraces !== true;
       const partialTraces = omitsPartialTraces ? createPartialTraceFilter(view) : undefined;
       const results = search(
-        { traces: request.query.traces, time, limit: request.limit, after: continuation?.position ?? null },
+        { ...criteria, limit: request.limit, after: continuation?.position ?? null },
         {
           ...view,
           partialTraces,
           canJoin: true,
           ...(request.visit === undefined ? {} : { visit: request.visit }),
-          ...this.#createArchiveSource(request, files, archiveState, snapshot),
+          ...(request.archive &&
+            archiveState &&
+            this.#createArchiveSource(criteria.traces, archiveState, { snapshot, signal: request.archive, isOmitted })),
           emptyPageDeadlineMs:
             request.archive === undefined
               ? Math.max(view.deadlineMs, Math.min(startMs + limits.searchStreamMs, deadlineMs))
               : deadlineMs,
         },
       );
-      const { next, ...end } = yield* markArchived(results, archiveState.archivedIds);
-      // A pin keeps entries readable, but does not keep the index windows through which a search finds them.
-      if (request.archive !== undefined && context.group.index.first > base + 1)
-        await this.#requireNoNewFiles(files, { ...time, fromNs: end.searchedToNs ?? time.fromNs });
-      const skipped = [...archiveState.skipped.values()];
-      if (this.#archiveDeps.archive !== null) await requireStillArchived(this.#archiveDeps.archive, files, skipped);
-      if (request.archive !== undefined && next === null) skipped.push(...(await this.#findUnadoptedFaults(time)));
-      const read = { time, traces: request.query.traces, files: request.archive && files };
-      const faultGaps = toFaultGaps(view.visibility.maskFaults(skipped));
+      const { next, ...end } = yield* markArchived(results, archiveState?.archivedIds ?? new Set());
+      const progress = { time, searchedToNs: end.searchedToNs };
+      const faultGaps = archiveState ? await this.#checkArchiveSearch(archiveState, context, opened, progress) : [];
+      const read = { ...criteria, files: archiveState?.files };
+      const encodeToken = (position: SearchPosition) => encodePageToken(request.query, { snapshot, time, position });
       return {
         ...end,
-        next: next === null ? null : encodePageToken(request.query, { snapshot, time, position: next }),
+        ...toPageTokens(request, criteria, next, encodeToken),
         gaps: mergeGaps(next === null ? coverage.findGaps(read) : [], partialTraces?.gaps ?? [], faultGaps),
       };
     } finally {
@@ -373,6 +474,18 @@ export class SearchService {
 
 const createPartialTraceFilter = ({ expiry }: ReadView): PartialTraceFilter | undefined =>
   expiry && new PartialTraceFilter(expiry);
+
+/** Returns the tokens of a page that ends at `next`, which is null for the last one. */
+export function toPageTokens(
+  { isRestartable }: SearchPageRequest,
+  criteria: SearchCriteria,
+  next: SearchPosition | null,
+  encodeToken: (position: SearchPosition) => string,
+): Pick<SearchPageEnd, 'next' | 'createRestartToken'> {
+  if (next !== null) return { next: encodeToken(next) };
+  if (isRestartable !== true) return { next };
+  return { next, createRestartToken: () => encodeToken(createFirstPosition(criteria)) };
+}
 
 /** Sets `isArchived` on each trace whose ID is in `archivedIds` when it is yielded. */
 export async function* markArchived(results: SearchResults, archivedIds: ReadonlySet<string>): SearchResults {

@@ -19,6 +19,7 @@ export interface GroupRequest {
   readonly steps: TimeSteps;
   /** Maximum number of groups to list. */
   readonly limit: number;
+  readonly includesArchive?: boolean;
 }
 
 export interface SpanSeries {
@@ -43,7 +44,7 @@ export interface SpanGroupsResult extends RollupCoverage {
 export async function groupSpans(
   reads: MeasureReads,
   consistency: Consistency | null,
-  { key, steps, limit }: GroupRequest,
+  { key, steps, limit, includesArchive = false }: GroupRequest,
   traces: TraceCondition,
 ): Promise<AggregationResult<SpanGroupsResult>> {
   const measured = await measureSpans(reads, consistency, {
@@ -55,6 +56,7 @@ export async function groupSpans(
     stepMs: steps.stepMs,
     originMs: steps.fromMs,
     limit,
+    includesArchive,
     prefersRollups: true,
     shape: 'groups',
   });

@@ -23,15 +23,6 @@ beforeAll(async () => {
 });
 afterAll(() => tearDown(browser, node));
 
-test('the story view reports that it omits archived traces, and links back to the archive search', async () => {
-  const page = await browser.open(`${node.url}/ui/story`);
-  const json = { turns: [], next: null, truncated: false, expired: true };
-  await page.route('**/api/v1/turns?q=error', (route) => route.fulfill({ json }));
-  await page.goto(`${node.url}/ui/story?q=error&archive=true`);
-  await page.locator('.notice.warn', { hasText: 'archive' }).waitFor();
-  expect(await page.getByRole('link', { name: 'View as trace list' }).getAttribute('href')).toContain('archive=true');
-});
-
 test("navigates from an agent's trace to its conversation, and on to all its turns", async () => {
   const turns = new ConversationGenerator('openinference', new SeededRandom(1), {
     startMs: Date.now() - 300_000,

@@ -1,4 +1,4 @@
-/** Tests the button that continues a search in the archive. */
+/** Tests how the web UI offers the archive, and marks the time that the log lacks. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { TestNode } from '../api/test-node.ts';
@@ -6,6 +6,7 @@ import { startArchivedNode, writeFakeDuckDb } from '../support/archived-node.ts'
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { tearDown } from './fixtures.ts';
+import { sendSpans, toNs } from '../support/json-spans.ts';
 
 const directory = createTestDirectory('archive-button', afterAll);
 let node: TestNode;
@@ -40,3 +41,31 @@ test.each([1_280, 360])(
     await page.close();
   },
 );
+
+test('a story without a start offers the archive', async () => {
+  const page = await browser.open(`${node.url}/ui/story?q=service:small`);
+  await page.getByRole('button', { name: 'Search the archive' }).click();
+  await page.locator('.turns > li').waitFor();
+  await page.close();
+});
+
+test('the overview pages hatch the time that the log lacks', async () => {
+  const startNs = toNs(Date.now());
+  await sendSpans(node.url, [{ trace: 'new', id: 'new', service: 'shop', startNs, endNs: startNs + 1_000_000n }]);
+  const page = await browser.open(`${node.url}/ui/services`);
+  const sparkline = page.locator('.small-line').first();
+  await sparkline.waitFor();
+  const size = await page.evaluate("getComputedStyle(document.querySelector('.small-line')).backgroundSize");
+  expect(Number.parseFloat(String(size))).toBeGreaterThan(50);
+  await page.goto(`${node.url}/ui/?q=service:shop`);
+  await page.getByText(/The hatched time before .* expired from the log/).waitFor();
+  await page.close();
+});
+
+test('a report that the archive cannot answer offers to skip it', async () => {
+  const range = `from=${toNs(Date.UTC(2020, 0))}&to=${toNs(Date.now())}`;
+  const page = await browser.open(`${node.url}/ui/explore?by=root.service&${range}`);
+  await page.getByRole('button', { name: 'Skip the archive' }).click();
+  await page.getByText('only in the archive, which was not read').waitFor();
+  await page.close();
+});

@@ -168,7 +168,7 @@ async function compareSearchFor(
   const returned = new Set<string>();
   const search = `a search ${findsRecords ? 'for records ' : ''}${includesArchive ? 'of the archive' : 'of the log'} in ${tenant} at ${deployment.url}`;
   for (let after: string | null = ''; after !== null;) {
-    const query = `limit=1000${includesArchive ? '&archive=true' : ''}${after && `&after=${encodeURIComponent(after)}`}`;
+    const query = `limit=1000${includesArchive ? '' : '&archive=false'}${after && `&after=${encodeURIComponent(after)}`}`;
     const response = await deployment.request(
       `/api/v1/traces?${query}${findsRecords ? `&q=${logRecordOnlyAttribute}%3D*` : ''}`,
       {

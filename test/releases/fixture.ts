@@ -106,7 +106,7 @@ export async function checkTraces(url: string, traces: readonly ExpectedTrace[])
 
 /** Follows all pages of a search in the default tenant, and returns the sorted trace IDs. */
 export async function searchTraceIds(url: string, q: string): Promise<string[]> {
-  const parameters = new URLSearchParams({ q, limit: '100', ...fixtureRange });
+  const parameters = new URLSearchParams({ q, limit: '100', archive: 'false', ...fixtureRange });
   const traceIds: string[] = [];
   for (;;) {
     const response = await fetch(`${url}/api/v1/traces?${parameters.toString()}`);

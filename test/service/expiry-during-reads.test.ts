@@ -157,7 +157,7 @@ test('an archive search reports expiry if the archive has a gap after its oldest
 test('an ordered search reports that part of its time range has expired', async () => {
   const { cluster, store, writeSpan, expireThrough } = await startCluster();
   const findOldest = (): Promise<object> =>
-    cluster.scheduler.complete(findOrderedTraces('oldest', logRequest, store, null));
+    cluster.scheduler.complete(findOrderedTraces('oldest', logRequest, store, { archive: 'never' }));
   const index = await writeSpan(1, 'oldest');
   expect(await findOldest()).toMatchObject({ end: { gaps: [] } });
   await expireThrough(index);

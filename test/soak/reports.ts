@@ -32,7 +32,7 @@ export async function reportUntilEnd(run: SoakRun): Promise<void> {
       new Date(oracle.workload.getRoundTimeMs(round)).toISOString(),
     );
     const request = { client, ...(random.below(4) > 0 && { node: deployment.survivor }) };
-    const parameters = `archive=true&from=${from}&to=${to}`;
+    const parameters = `from=${from}&to=${to}`;
     await retry('a long query', () => checkLongQuery(run, traces, parameters, request));
     run.count('long queries');
     await retry('an export of spans', () => checkExport(run, traces, parameters, request));

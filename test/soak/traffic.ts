@@ -223,7 +223,7 @@ export class Traffic {
     const found = await retry(`the search for ${query}`, async () => {
       await deployment.send('/api/v1/services', { client });
       const traceIds: string[] = [];
-      const params = new URLSearchParams({ q: query });
+      const params = new URLSearchParams({ q: query, archive: 'false' });
       // A page ends at its time limit, so even a search for one trace can have several.
       for (let count = 0; count < maxSearchPages; count += 1) {
         const { traces, next } = await deployment.sendForJson<{ traces: { traceId: string }[]; next: string | null }>(

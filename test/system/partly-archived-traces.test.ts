@@ -82,7 +82,12 @@ test.each(['node', 'gateway'])('a search of the log on a %s ranks traces by thei
   const traceIds: string[] = [];
   let after: string | null = null;
   do {
-    const page: SearchPage = await getJson(url, { q: 'service:batch', limit: '1', ...(after !== null && { after }) });
+    const page: SearchPage = await getJson(url, {
+      q: 'service:batch',
+      archive: 'false',
+      limit: '1',
+      ...(after !== null && { after }),
+    });
     traceIds.push(...page.traces.map(({ traceId }) => traceId));
     after = page.next;
   } while (after !== null && traceIds.length < 10);

@@ -89,7 +89,7 @@ it('the tutorial stores, alerts on, reports on, archives, holds and proves a pay
   ]);
 
   await repeatNextUntil('quorate archive', / 3 spans /);
-  await expectNext('--archive', 0, /^ +25\.2 +2$/m);
+  await expectNext('--from 30d', 0, /^ +25\.2 +2$/m);
 
   await expectNext('trace hold', 0, 'CASE-12');
   await expectNext(`trace delete ${adaTraceId}`, 1, /409.*CASE-12/);

@@ -10,7 +10,7 @@ test("preserves the list's query and time range", () => {
 });
 
 test('records that the list includes the archive', () => {
-  expect(buildStoryLink({ q: 'error', includesArchive: true })).toBe('/ui/story?q=error&archive=true');
+  expect(buildStoryLink({ q: 'error', archive: 'true' })).toBe('/ui/story?q=error&archive=true');
 });
 
 test("keeps the list's duration filter", () => {

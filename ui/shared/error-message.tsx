@@ -46,6 +46,9 @@ export function ErrorMessage({ error, retry, children }: ErrorMessageProps) {
       {noQuorumCodes.includes(code) && !allowsStaleReads ? (
         <button onClick={() => replaceParameters({ consistency: 'stale' })}>Show local data</button>
       ) : null}
+      {error instanceof ApiError && error.needsArchive ? (
+        <button onClick={() => replaceParameters({ archive: 'false' })}>Skip the archive</button>
+      ) : null}
       {children}
     </p>
   );

@@ -1,5 +1,5 @@
 /** Finds the trace of median duration among successful traces with the same root operation around the same time. */
-import { getJson } from '../api.ts';
+import { getJson, logOnly } from '../api.ts';
 import { getSurroundingHourParameters, type RootOperation } from './same-operation.ts';
 
 const pageSize = 100;
@@ -42,7 +42,7 @@ function createApi(root: RootOperation): MedianTraceApi {
   const parameters = { ...hourParameters, q: `${hourParameters.q} -error` };
   return {
     count: () => getJson('/api/v1/traces/histogram', parameters),
-    search: (over, upTo) => getJson('/api/v1/traces', { ...parameters, over, upTo, limit: pageSize }),
+    search: (over, upTo) => getJson('/api/v1/traces', { ...parameters, over, upTo, limit: pageSize, ...logOnly }),
   };
 }
 

@@ -69,6 +69,7 @@ async function searchGateway(
   const query = new URLSearchParams({
     q: formatQuery({ traces, lastMs: null }),
     limit: `${limits.alertTracesMax + 1}`,
+    archive: 'false',
   });
   const response = await client.send({
     url: `${url}${routes.searchTraces.path}?${String(query)}`,

@@ -50,6 +50,8 @@ export interface RequestMetadata {
 
 /** Marks a request that comes from a gateway. */
 export const gatewayHeader = 'quorate-gateway';
+/** The value of `gatewayHeader`. Release 1.2.0 sends 1. */
+export const gatewayRevision = '2';
 /** Marks an export whose spans may also be stored in another cell. */
 export const failoverHeader = 'quorate-second-try';
 

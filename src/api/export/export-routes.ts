@@ -55,13 +55,13 @@ export async function exportRoutes(
   };
 
   serve(routes.exportSpans, async ({ query, nowMs, request: { query: raw } }, reply) => {
-    const { format, column, consistency, archive: includesArchive } = query;
+    const { format, column, consistency, archive } = query;
     if (format === 'otlp' && column.length > 0)
       throw badRequest('column applies only to CSV and xlsx: omit it, or use format=csv');
     const report = resolveSelection({ query, raw, nowMs }, { from: 0n, to: maxTimestampNs + 1n });
     const columns = (column.length > 0 ? column : defaultExportColumns).map(describeColumn);
     const encoder = format === 'otlp' ? null : new TableEncoder(columns, format, report.scope.timeZone);
-    const request = { ...report.request, consistency, includesArchive, names: selectKeyColumns(column) };
+    const request = { ...report.request, consistency, archive, names: selectKeyColumns(column) };
     return send(
       reply,
       { ...report, request },

@@ -20,9 +20,11 @@ import { chartStepBounds } from '../parameters/measure-steps.ts';
 import type { ExportPart, RunQuery } from './export-part.ts';
 import { GroupLedger } from './group-ledger.ts';
 import { countSpans } from './span-counts.ts';
+import { type ArchiveMode, readFromSources } from '../../service/read-sources.ts';
 
 export interface GroupExportRequest extends MeasureRequest {
   readonly consistency: Consistency | null;
+  readonly archive: ArchiveMode;
 }
 
 const partitionFanOut = 4;
@@ -128,7 +130,9 @@ export class GroupExport {
     rowPartition: KeyPartition,
   ): AsyncGenerator<readonly [KeyPartition, MeasuredSpans]> {
     const result = await this.#run((reads) =>
-      measurePartition(reads, request.consistency, { ...request, rowPartition }),
+      readFromSources(reads.searches, request, (includesArchive) =>
+        measurePartition(reads, request.consistency, { ...request, includesArchive, rowPartition }),
+      ),
     );
     if (result !== null) yield [rowPartition, result];
     else for (const part of splitPartition(rowPartition, partitionFanOut)) yield* this.#listPartitions(request, part);

@@ -8,11 +8,15 @@ import { measureSpans } from '../../service/measure-spans.ts';
 import type { Consistency } from '../../service/views/consistency.ts';
 import { resolveMeasureSteps } from '../parameters/measure-steps.ts';
 import type { RunQuery } from './export-part.ts';
+import { createArchivedSpansError } from '../../query/archive-support.ts';
+import { type ArchiveMode, readFromSources } from '../../service/read-sources.ts';
 
 export interface CountedQuery {
   readonly traces: TraceCondition;
   readonly consistency: Consistency | null;
-  readonly includesArchive?: boolean | undefined;
+  readonly archive: ArchiveMode;
+  /** Whether the spans themselves will be read, which a gateway can do only in the logs. */
+  readonly needsSpans?: boolean;
 }
 
 export interface Slice extends TimeRangeNs {
@@ -32,12 +36,14 @@ export interface SpanCounts {
 
 /** The slices are longer than `stepMs` if there would be too many. */
 export function countSpans(run: RunQuery, query: CountedQuery, time: TimeRangeNs, stepMs: number): Promise<SpanCounts> {
-  const { traces, consistency, includesArchive = false } = query;
+  const { traces, consistency, archive, needsSpans = false } = query;
   const steps = { time, ...resolveMeasureSteps(stepMs, time, null) };
   const grid = createMeasureGrid(steps);
   return run(async (reads) => {
-    const request = { traces, includesArchive, measures: [{ kind: 'count' }], ...steps } as const;
-    const { result, gaps } = await measureSpans(reads, consistency, request);
+    const { result, gaps } = await readFromSources(reads.searches, { archive, time }, async (includesArchive) => {
+      if (includesArchive && needsSpans && reads.searches.isFederated) throw createArchivedSpansError();
+      return measureSpans(reads, consistency, { traces, includesArchive, measures: [{ kind: 'count' }], ...steps });
+    });
     const { total, counted, notSearched } = result;
     return {
       slices: Array.from({ length: grid.count }, (_, step) => ({

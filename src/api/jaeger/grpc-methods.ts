@@ -187,6 +187,7 @@ function parseSearch(request: Uint8Array, schema: MessageSchema, nowMs: number):
     maxDurationNs: getTimeFieldNs(query, 'durationMax'),
     tags: parseTags(query),
     time: { fromNs: fromNs ?? 0n, toNs: toNs ?? BigInt(Math.floor(nowMs + 60_000)) * nsPerMs },
+    hasStart: fromNs !== null,
     limit: Math.max(0, Number(query['searchDepth'] ?? 0)) || defaultSearchDepth,
   };
 }

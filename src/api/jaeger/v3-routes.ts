@@ -159,6 +159,7 @@ function parseSearch(query: RawParameters): JaegerSearch {
     maxDurationNs: getDurationParameter(query, 'durationMax'),
     tags: getStringMapParameter(query, 'attributes'),
     time,
+    hasStart: true,
     limit,
   };
 }

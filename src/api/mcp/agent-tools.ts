@@ -25,6 +25,9 @@ import { describeLookback } from './lookback.ts';
 import { quoteName, formatIsoTime } from './outline.ts';
 import type { AddTool, McpOptions, LoadedTrace } from './tool-types.ts';
 import { describeMissingPrices, formatUsageLines, formatUsage } from './format-usage.ts';
+import { PageSources } from '../../service/search-sources.ts';
+import { readUsage } from '../query/usage-routes.ts';
+import { archiveArgument, toArchiveMode } from './archive-argument.ts';
 
 const maxTraces = 50;
 const maxUsageLines = 20;
@@ -49,7 +52,15 @@ export function addAgentTools({ addTool, reads, loadTrace, clock, executor, pric
   const findConversationTraces = async (id: string): Promise<{ readonly ids: string[]; readonly notes: string[] }> => {
     const query = { traces: buildConversationCondition(id), lastMs: null };
     const request = { query, time: allTime, limit: maxTraces, after: null, timeBudgetMs: limits.searchStreamMs };
-    const { traces, end: pageEnd, gaps } = await reads.searches.readPage(request, null);
+    const readPage = async (after: string | null) => {
+      const pageRequest = { ...request, after };
+      const sources = await PageSources.choose(reads.searches, pageRequest, { archive: 'implied', hasStart: false });
+      return sources.readPage(reads.searches, pageRequest, null);
+    };
+    const logPage = await readPage(null);
+    // A search of the whole archive is slow, so it is left to the client if the log has part of the conversation.
+    const isOnlyArchived = logPage.traces.length === 0 && logPage.end.isArchiveNext === true;
+    const { traces, end: pageEnd, gaps } = isOnlyArchived ? await readPage(logPage.end.next) : logPage;
     const coverageNote =
       pageEnd.searchedToNs === null ? '' : `Only spans after ${formatIsoTime(pageEnd.searchedToNs)} were searched. `;
     const continuationHint = `${coverageNote}To continue, call find_traces with the query ${formatQuery(query)} and after=${pageEnd.next}, then call read_conversation with a traceId.`;
@@ -140,8 +151,9 @@ export function addAgentTools({ addTool, reads, loadTrace, clock, executor, pric
           'Selects the calls to count, in the query syntax of find_traces. agent:, conversation: and said: select whole traces.',
         ),
       by: z.enum(usageKeys).default('model').describe('Key to group the calls by'),
+      archive: archiveArgument,
     },
-    async ({ query: queryString, by: groupKey }, _, noteGaps) => {
+    async ({ query: queryString, by: groupKey, archive }, _, noteGaps) => {
       const query = parseQueryParameter(queryString);
       const calls = toCallSelection(query.traces);
       if (calls === null)
@@ -151,7 +163,9 @@ export function addAgentTools({ addTool, reads, loadTrace, clock, executor, pric
       const time = parseRange({}, clock.nowMs(), query.lastMs);
       const steps = createStepsWithin(time, computeCoveringStepMs(Number((time.toNs - time.fromNs) / nsPerMs)));
       const request = { calls, steps, by: groupKey, estimateCost };
-      const { usage, searchedToNs, hasMore } = noteGaps(await reads.searches.aggregateUsage(request, null));
+      const { usage, searchedToNs, hasMore } = noteGaps(
+        await readUsage(reads.searches, request, { archive: toArchiveMode(archive), consistency: null }),
+      );
       const isByTool = groupKey === 'tool';
       const coverageNote =
         searchedToNs === null

@@ -23,6 +23,7 @@ import { routes } from '../v1/routes.ts';
 import { parseLast } from './lookback.ts';
 import { formatIsoTime, toSingleLine } from './outline.ts';
 import type { AddTool, McpOptions } from './tool-types.ts';
+import { archiveArgument, runForSources } from './archive-argument.ts';
 
 const maxGroups = 100;
 const maxResultLength = 40_000;
@@ -49,10 +50,17 @@ export function addAggregateTool(
       order: z.enum(['desc', 'asc']).optional().describe('Sort order of the groups'),
       limit: z.number().int().min(1).max(maxGroups).optional().describe('Maximum number of groups'),
       format: z.enum(aggregateFormats).default('table').describe('csv and json give durations in nanoseconds'),
+      archive: archiveArgument,
     },
-    async ({ query, measures, limit, format, last, ...rest }) => {
+    async ({ query, measures, limit, format, last, archive, ...rest }) => {
       const nowMs = clock.nowMs();
-      const rawParameters = { ...rest, q: query, measure: measures, limit: limit?.toString() };
+      const rawParameters = {
+        ...rest,
+        q: query,
+        measure: measures,
+        limit: limit?.toString(),
+        archive: archive?.toString(),
+      };
       const parameters = bindParameters(routes.aggregateSpans.query, rawParameters, nowMs);
       const { q } = parameters;
       if ([last, q.lastMs, rest.range, rest.from].filter((start) => (start ?? '') !== '').length > 1)
@@ -65,11 +73,9 @@ export function addAggregateTool(
         ...report.warnings,
         ...(await checkQuery({ traces: q.traces, measures: request.measures, keys: parameters.by })),
       ];
-      const { result } = await runAggregateReport({ reads, clientReads: reads }, null, {
-        ...report,
-        request,
-        warnings,
-      });
+      const { result } = await runForSources(reads, request, (reportReads) =>
+        runAggregateReport({ reads: reportReads, clientReads: reads }, null, { ...report, request, warnings }),
+      );
       const text =
         format === 'json' ? JSON.stringify(result) : formatText(result, format, Number(request.time.fromNs / nsPerMs));
       if (text.length <= maxResultLength) return text;

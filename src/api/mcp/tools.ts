@@ -28,7 +28,7 @@ import { asQuorateError } from '../http/error-responses.ts';
 import { noPrices } from '../prices/prices.ts';
 import { findDifferences } from '../query/difference-routes.ts';
 import { findCoverageGaps } from '../query/gap-responses.ts';
-import { findGroups } from '../query/span-groups.ts';
+import { findGroups, resolveGroupSources } from '../query/span-groups.ts';
 import { parseTraceId } from '../parameters/parameters.ts';
 import { parseQueryParameter } from '../parameters/query-parameter.ts';
 import type { TraceSpanReader } from '../query/span-reader.ts';
@@ -54,6 +54,9 @@ import type { AddTool, McpOptions, LoadedTrace, NoteGaps } from './tool-types.ts
 import { bindParameters } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import type { ReadAccess } from '../../otlp/services.ts';
+import type { ArchiveMode } from '../../service/read-sources.ts';
+import { PageSources } from '../../service/search-sources.ts';
+import { archiveArgument, runForSources, toArchiveMode } from './archive-argument.ts';
 
 const defaultTraceLimit = 10;
 const maxTraces = 50;
@@ -122,7 +125,7 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
     const toMs = clock.nowMs();
     return { fromMs: toMs - parseLast(lookback), toMs };
   };
-  const search = async (queryString: string, limit: number, cursor: string | null = null) => {
+  const search = async (queryString: string, limit: number, archive: ArchiveMode, cursor: string | null = null) => {
     const query = parseQueryParameter(queryString);
     const time = isTraceIdLookup(query.traces)
       ? allTime
@@ -130,7 +133,8 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
     const turnCollector = new TurnCollector(prices.computeCost.bind(prices));
     const { visit } = turnCollector;
     const request = { query, time, limit, after: cursor, timeBudgetMs: limits.searchStreamMs, visit };
-    return { ...(await reads.searches.readPage(request, null)), query, turnCollector };
+    const sources = await PageSources.choose(reads.searches, request, { archive, hasStart: true });
+    return { ...(await sources.readPage(reads.searches, request, null)), query, turnCollector };
   };
   const explainNoCalls = async (service: string | null, { fromMs, toMs }: TimeRangeMs): Promise<string> => {
     const lookback = { lastMs: toMs - fromMs, nowMs: toMs };
@@ -213,9 +217,15 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
       query: z.string().describe(queryHelp),
       limit: z.number().int().min(1).max(maxTraces).default(defaultTraceLimit).describe('Maximum number of traces'),
       after: z.string().optional().describe('Cursor from the previous result, to continue a search'),
+      archive: archiveArgument,
     },
-    async ({ query: queryString, limit, after: cursor = null }) => {
-      const { traces, end, gaps, query, turnCollector } = await search(queryString, limit, cursor);
+    async ({ query: queryString, limit, after: cursor = null, archive }) => {
+      const { traces, end, gaps, query, turnCollector } = await search(
+        queryString,
+        limit,
+        toArchiveMode(archive),
+        cursor,
+      );
       const coverageNote =
         end.searchedToNs === null ? '' : `Only spans after ${formatIsoTime(end.searchedToNs)} were searched. `;
       const nextPageHint =
@@ -252,9 +262,15 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
         .boolean()
         .default(false)
         .describe('Compare the slowest 5% of each operation with other calls of the same operation'),
+      archive: archiveArgument,
     },
-    async ({ query: queryString, against: baselineQuery, slow: isSlowOnly }, _, noteGaps) => {
-      const rawParameters = { q: queryString, against: baselineQuery, ...(isSlowOnly ? { slow: 'true' } : {}) };
+    async ({ query: queryString, against: baselineQuery, slow: isSlowOnly, archive }, _, noteGaps) => {
+      const rawParameters = {
+        q: queryString,
+        against: baselineQuery,
+        archive: archive?.toString(),
+        ...(isSlowOnly ? { slow: 'true' } : {}),
+      };
       const nowMs = clock.nowMs();
       const parameters = bindParameters(routes.compareTraces.query, rawParameters, nowMs);
       if (
@@ -279,7 +295,7 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
         return comparison.sampled
           ? 'The search timed out before finding other traces to compare with. Narrow the time range, for example with last:5m, or try again.'
           : `All traces in ${range} match (${selectedCount}), so there are no others to compare with.`;
-      const { traces } = await search(exampleQuery, exampleCount);
+      const { traces } = await search(exampleQuery, exampleCount, 'never');
       const examplesLine = `Examples: ${traces.map(({ traceId: id }) => id).join(', ')}`;
       if (comparison.differences.length === 0)
         return `No attribute distinguishes the ${pluralize(selectedCount, 'matching trace')} from the ${pluralize(baselineCount, 'other')} in ${range}.\n${examplesLine}`;
@@ -307,13 +323,23 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
           'service, version, operation, to (the called address), kind, status, or an attribute such as tenant.id',
         ),
       first: z.enum(groupOrderNames).default('calls').describe('Sort groups by this metric, highest first'),
+      archive: archiveArgument,
     },
-    async ({ query: queryString, by: groupKey, first: sortKey }, _, noteGaps) => {
+    async ({ query: queryString, by: groupKey, first: sortKey, archive }, _, noteGaps) => {
       const nowMs = clock.nowMs();
       const isRanked = sortKey !== 'calls';
-      const rawParameters = { q: queryString, by: groupKey, ...(isRanked && { limit: String(maxRankedGroups) }) };
+      const rawParameters = {
+        q: queryString,
+        by: groupKey,
+        archive: archive?.toString(),
+        ...(isRanked && { limit: String(maxRankedGroups) }),
+      };
       const parameters = bindParameters(routes.groupSpans.query, rawParameters, nowMs);
-      const { result } = noteGaps(await findGroups(reads, parameters, nowMs, null));
+      const { result } = noteGaps(
+        await runForSources(reads, resolveGroupSources(parameters, nowMs), (groupReads) =>
+          findGroups(groupReads, parameters, nowMs, null),
+        ),
+      );
       const { groups, others: otherGroups, without: missingKeyGroup, counted: accuracy } = result;
       const ungroupedLines = [
         ...(otherGroups === null ? [] : [formatGroup('other values', otherGroups)]),

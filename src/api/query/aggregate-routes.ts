@@ -13,6 +13,8 @@ import { createRouter } from '../v1/route.ts';
 import { encodeCellTabulation } from './cell-tabulation.ts';
 import { setReadHeaders } from './freshness.ts';
 import { acceptsLines, serveLongQuery } from './long-query.ts';
+import { requireArchiveHeader } from '../../service/archive/archive-lookup.ts';
+import { expectsArchive } from '../../service/read-sources.ts';
 
 export async function aggregateRoutes(
   server: FastifyInstance,
@@ -23,7 +25,10 @@ export async function aggregateRoutes(
     const { scope, warnings, ...report } = resolveMeasureReport({ query, raw, nowMs }, 'chart');
     const clientReads = store.getScopedReadApi(principal);
     const request = { ...report.request, estimateCost: prices.computeCost.bind(prices) };
-    const timeoutMs = query.timeout ?? (acceptsLines(reply) || query.archive ? Infinity : null);
+    if (reply.request.headers[requireArchiveHeader] !== undefined)
+      await store.requireArchiveAccess?.(query.consistency);
+    const timeoutMs =
+      query.timeout ?? (acceptsLines(reply) || (await expectsArchive(clientReads.searches, request)) ? Infinity : null);
     return serveLongQuery(reply, clientReads, timeoutMs, async (reads, headers) => {
       if (!query.mergeable) {
         const { result, ...freshness } = await runAggregateReport({ reads, clientReads }, query.consistency, {
@@ -41,6 +46,7 @@ export async function aggregateRoutes(
         throw badRequest('originMs must be less than one step before "from"');
       const { result, ...freshness } = await reads.statistics.tabulateSpans(consistency, {
         ...request,
+        includesArchive: request.archive === 'always',
         originMs,
         selectedGroups,
         groupPartition,

@@ -24,6 +24,7 @@ import { resolveAggregationRange, toRangeMs } from '../parameters/time-range.ts'
 import { createRouter, type QueryParameters, type ResponseBody } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import { markNotSearched } from './gap-responses.ts';
+import { readFromLog } from '../../service/read-sources.ts';
 
 const noBaselineMessage =
   'all traces are selected, so there is no baseline to compare with: set one of the parameters q, over, upTo, slow, failed or against';
@@ -74,18 +75,21 @@ export async function findDifferences(
       : baselineQuery.traces;
   // Conditions from the query itself are not worth reporting as differences.
   const isInQuery = baselineQuery === null ? createQueryMembershipTest(traces) : (): boolean => false;
+  const compare = () =>
+    searches.findDifferences(
+      {
+        inside: selectedCondition,
+        outside: baselineCondition,
+        time,
+        isStratified: shouldMatchOperations || (baselineQuery === null && (selectsSlow || selectsFailed)),
+        isImplied: (condition) =>
+          isInQuery(condition) || ((selectsFailed || outcome !== null) && isErrorIndicator(condition)),
+      },
+      consistency,
+    );
   // `inside` refers to the selected traces, and `outside` to the baseline.
-  const { inside, outside, isOutsideCapped, differences, ...freshness } = await searches.findDifferences(
-    {
-      inside: selectedCondition,
-      outside: baselineCondition,
-      time,
-      isStratified: shouldMatchOperations || (baselineQuery === null && (selectsSlow || selectsFailed)),
-      isImplied: (condition) =>
-        isInQuery(condition) || ((selectsFailed || outcome !== null) && isErrorIndicator(condition)),
-    },
-    consistency,
-  );
+  const sources = { archive: query.archive, time, subject: 'comparisons' };
+  const { inside, outside, isOutsideCapped, differences, ...freshness } = await readFromLog(searches, sources, compare);
   const formatQueryWith = (operand: TraceCondition): string =>
     formatQuery({ traces: withOperand(traces, operand), lastMs });
   return {

@@ -1,10 +1,11 @@
 /** Searches for the compatibility APIs that return whole traces. */
 import { MiB } from '../../common/units.ts';
-import type { RankedSummary, SearchOptions, SearchRequest } from '../../query/search/search.ts';
+import type { RankedSummary, SearchOptions } from '../../query/search/search.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import type { Freshness } from '../../service/views/consistency.ts';
 import { FullTraceReader, type OpenedTrace, openFoundTraces } from './full-trace-reader.ts';
-import { searchUnpaged } from './unpaged-search.ts';
+import type { SearchViews } from './search-view.ts';
+import { searchUnpaged, type UnpagedSearchRequest } from './unpaged-search.ts';
 
 export interface FoundTraces extends Freshness {
   /** Newest first. Each trace is released when the next one is requested. */
@@ -24,8 +25,8 @@ const maxEarlyTraceSpans = 500;
  * Rejects like `searchUnpaged`.
  */
 export async function findFullTraces(
-  reads: TraceSource & { readonly searches: Pick<TraceReadApi['searches'], 'withSearchView'> },
-  request: Omit<SearchRequest, 'after' | 'isIdOnly'>,
+  reads: TraceSource & { readonly searches: SearchViews },
+  request: Omit<UnpagedSearchRequest, 'isIdOnly'>,
   visit?: SearchOptions['visit'],
 ): Promise<FoundTraces> {
   const earlyLookups = new EarlyLookups(reads);

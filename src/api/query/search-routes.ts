@@ -12,6 +12,7 @@ import type { TraceSummary } from '../../query/filter/trace-matcher.ts';
 import type { TraceOverview, RankedTrace } from '../../common/api-types.ts';
 import { requireArchiveHeader } from '../../service/archive/archive-lookup.ts';
 import type { TraceStream, SearchPageEnd, SearchPageRequest } from '../../service/searches.ts';
+import { PageSources } from '../../service/search-sources.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { ndjsonContentType, sendStream, onCancel, onDisconnect } from '../http/streaming.ts';
 import { noPrices } from '../prices/prices.ts';
@@ -32,14 +33,20 @@ export async function searchRoutes(
 ): Promise<void> {
   const serve = createRouter(server, clock);
   serve(routes.searchTraces, async ({ query, nowMs, request }, reply) => {
-    const { consistency, order } = query;
+    const { consistency, order, archive } = query;
     if (order !== 'newest' && request.query['after'] !== undefined)
       throw badRequest(`order=${order} returns a single page: raise limit instead of using after`);
     if (request.headers[requireArchiveHeader] !== undefined) await store.requireArchiveAccess?.(consistency);
     const scope = resolveSearchScope(query, nowMs);
     const baseRequest = { ...scope, after: query.after, limit: query.limit, timeBudgetMs: limits.searchWorkMs };
-    const archiveOptions = query.archive && createArchiveSearchOptions(order, reply);
     const scopedReads = store.getScopedReadApi(request.principal);
+    const hasStart = query.from !== null || query.q.lastMs !== null;
+    const sources = await PageSources.choose(scopedReads.searches, baseRequest, { archive, hasStart });
+    const archiveSignal = sources.includesArchive ? createArchiveSignal(reply) : null;
+    const formatEnd: EndFormatter = (end, readGaps) => ({
+      ...toPageEnd(end, readGaps, reply),
+      ...(sources.includesArchive && { includesArchive: true }),
+    });
     // A long query that restarts after a deletion must discard the details that it has collected.
     const prepareSearch = () => {
       const details = createTraceDetails(query, { order, traces: baseRequest.query.traces, prices });
@@ -47,7 +54,10 @@ export async function searchRoutes(
         ...toRankedTrace(summary),
         ...details.takeFields(summary.traceId),
       });
-      return { search: { ...baseRequest, ...details.searchOptions, ...archiveOptions }, formatTrace };
+      return {
+        search: { ...baseRequest, ...details.searchOptions, ...(archiveSignal && { archive: archiveSignal }) },
+        formatTrace,
+      };
     };
     const readPage = async (
       reads: TraceReadApi,
@@ -55,17 +65,17 @@ export async function searchRoutes(
     ): Promise<ResponseBody<typeof routes.searchTraces>> => {
       const { search, formatTrace } = prepareSearch();
       // An archive search needs its own permit, and a pin that lasts for the whole page.
-      const { traces, end, ...freshness } = await (order === 'newest'
-        ? (query.archive ? scopedReads : reads).searches.readPage(search, consistency)
-        : findOrderedTraces(order, search, reads, consistency));
+      const { traces, end, ...freshness } = await (order !== 'newest'
+        ? findOrderedTraces(order, search, reads, { archive, consistency, clientSearches: scopedReads.searches })
+        : sources.readPage((sources.includesArchive ? scopedReads : reads).searches, search, consistency));
       setReadHeaders(headers, store.id, freshness);
       markGaps(headers, listPageGaps(end));
-      return { traces: traces.map(formatTrace), ...toPageEnd(end, freshness.gaps, reply) };
+      return { traces: traces.map(formatTrace), ...formatEnd(end, freshness.gaps) };
     };
     if (query.timeout !== null || cellQueryHeader in request.headers)
       return serveLongQuery(reply, scopedReads, query.timeout, readPage);
     if (!acceptsLines(reply)) return readPage(scopedReads, reply);
-    if (order !== 'newest') {
+    if (order !== 'newest' || !sources.canStream) {
       const { traces, ...pageEnd } = await readPage(scopedReads, reply);
       return reply
         .type(ndjsonContentType)
@@ -73,10 +83,10 @@ export async function searchRoutes(
     }
     const { search, formatTrace } = prepareSearch();
     const timeBudgetMs = Math.max(search.timeBudgetMs, limits.searchStreamMs);
-    const page = await scopedReads.searches.streamPage({ ...search, timeBudgetMs }, consistency);
+    const page = await sources.streamPage(scopedReads.searches, { ...search, timeBudgetMs }, consistency);
     setReadHeaders(reply, store.id, page);
     void reply.type(ndjsonContentType);
-    return sendLines(reply, page, search, formatTrace);
+    return sendLines(reply, page, search, { formatTrace, formatEnd });
   });
   serve(routes.estimateArchiveSearch, async ({ query, nowMs, principal, request }) => {
     // An estimate does not need a quorum.
@@ -87,26 +97,22 @@ export async function searchRoutes(
 }
 
 /** A search that includes the archive has a longer time limit, and is canceled when its client disconnects. */
-function createArchiveSearchOptions(
-  order: string,
-  reply: FastifyReply,
-): Pick<SearchPageRequest, 'archive' | 'timeBudgetMs'> {
-  if (order !== 'newest')
-    throw badRequest(`archive searches always return the newest traces first: remove order=${order}`);
+function createArchiveSignal(reply: FastifyReply): AbortSignal {
   const controller = new AbortController();
   onCancel(reply, () => controller.abort());
   // The connection is idle while DuckDB reads a file.
   reply.raw.setTimeout(2 * limits.archiveSearchMs);
-  return { archive: controller.signal, timeBudgetMs: limits.archiveSearchMs / 2 };
+  return controller.signal;
 }
 
+type EndFormatter = (end: SearchPageEnd, readGaps: readonly Gap[]) => ReturnType<typeof toPageEnd>;
 type TraceFormatter = (summary: RankedSummary) => RankedTrace;
 
 function sendLines(
   reply: FastifyReply,
   { results, gaps }: { readonly results: TraceStream; readonly gaps: readonly Gap[] },
   search: SearchPageRequest,
-  formatTrace: TraceFormatter,
+  { formatTrace, formatEnd }: { readonly formatTrace: TraceFormatter; readonly formatEnd: EndFormatter },
 ): FastifyReply {
   const cancel = (): void =>
     void results.return({ next: null, searchedToNs: null, isTruncated: true, gaps: [] }).catch(() => undefined);
@@ -114,7 +120,7 @@ function sendLines(
   else search.archive.addEventListener('abort', cancel);
   return sendStream(
     reply,
-    formatLines(results, (end) => toPageEnd(end, gaps, reply), formatTrace),
+    formatLines(results, (end) => formatEnd(end, gaps), formatTrace),
   );
 }
 
@@ -156,10 +162,11 @@ function toPageEnd(
   readGaps: readonly Gap[],
   { request: { queryWarnings } }: FastifyReply,
 ): Omit<ResponseBody<typeof routes.searchTraces>, 'traces'> {
-  const { next, searchedToNs, isTruncated } = end;
+  const { next, isArchiveNext, searchedToNs, isTruncated } = end;
   return {
     searchedTo: searchedToNs === null ? null : String(searchedToNs),
     next,
+    ...(isArchiveNext && { isArchiveNext }),
     truncated: isTruncated,
     ...formatGapFields(mergeGaps(listPageGaps(end), readGaps)),
     ...(queryWarnings !== null && queryWarnings.length > 0 && { warnings: queryWarnings }),

@@ -22,6 +22,16 @@ import type { TraceReadApi } from '../../service/trace-store.ts';
 import { resolveAggregationRange, resolveSteps } from '../parameters/time-range.ts';
 import type { QueryParameters } from '../v1/route.ts';
 import type { routes } from '../v1/routes.ts';
+import { readFromSources, type SourceRequest } from '../../service/read-sources.ts';
+
+/** Throws `bad-request`. */
+export const resolveGroupSources = (
+  query: QueryParameters<typeof routes.groupSpans>,
+  nowMs: number,
+): SourceRequest => ({
+  archive: query.archive,
+  time: resolveAggregationRange(query, nowMs, query.q.lastMs),
+});
 
 /** Throws `bad-request`. */
 export async function findGroups(
@@ -36,9 +46,12 @@ export async function findGroups(
   const parsedQuery = query.q;
   const durationCondition = buildDurationCondition({ exclusiveMinNs: query.over, inclusiveMaxNs: query.upTo });
   const traces = durationCondition === null ? parsedQuery.traces : narrowQuery(parsedQuery.traces, durationCondition);
-  const steps = resolveSteps(query, resolveAggregationRange(query, nowMs, parsedQuery.lastMs));
+  const sources = resolveGroupSources(query, nowMs);
+  const steps = resolveSteps(query, sources.time);
   const groupRequest = { key, steps, limit: Math.min(query.limit, computeMaxSeries(steps.count)) };
-  const { result, ...freshness } = await groupSpans(reads, consistency, groupRequest, traces);
+  const { result, ...freshness } = await readFromSources(reads.searches, sources, (includesArchive) =>
+    groupSpans(reads, consistency, { ...groupRequest, includesArchive }, traces),
+  );
   const { groups, others: otherGroups, without: missingKeyGroup, ...rest } = result;
   // Log records in other cells can change which spans match. The bounds of a histogram allow for that.
   const bounds = hasGap(freshness.gaps, 'split-records')

@@ -20,11 +20,12 @@ import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { sendPartialResults } from '../http/streaming.ts';
 import { setReadHeaders } from './freshness.ts';
 import { acceptsLines, serveLongQuery } from './long-query.ts';
-import { findGroups } from './span-groups.ts';
+import { findGroups, resolveGroupSources } from './span-groups.ts';
 import { resolveAggregationRange, resolveRange, resolveSteps, toRangeMs } from '../parameters/time-range.ts';
 import { createRouter, type Route, type RouteInput } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import { findCoverageGaps, type HeaderSink, markGaps } from './gap-responses.ts';
+import { expectsArchive } from '../../service/read-sources.ts';
 
 export async function statisticsRoutes(
   server: FastifyInstance,
@@ -92,11 +93,14 @@ export async function statisticsRoutes(
     return statistics.readServiceMap(query.consistency, resolveAggregationRange(query, nowMs), neighborhood);
   });
 
-  serve(routes.groupSpans, ({ query, nowMs, principal }, reply) =>
-    serveLongQuery(reply, store.getScopedReadApi(principal), query.timeout, async (reads, headers) =>
+  serve(routes.groupSpans, async ({ query, nowMs, principal }, reply) => {
+    const clientReads = store.getScopedReadApi(principal);
+    const sources = resolveGroupSources(query, nowMs);
+    const timeoutMs = query.timeout ?? ((await expectsArchive(clientReads.searches, sources)) ? Infinity : null);
+    return serveLongQuery(reply, clientReads, timeoutMs, async (reads, headers) =>
       toBody(headers, await findGroups(reads, query, nowMs, query.consistency)),
-    ),
-  );
+    );
+  });
 
   serve(routes.getSpanHistogram, async ({ query, nowMs, principal }, reply) => {
     const { traces, lastMs } = query.q;

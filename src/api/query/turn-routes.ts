@@ -51,7 +51,10 @@ export async function turnRoutes(
     const reads = store.getScopedReadApi(principal);
     // Fetch one extra trace to determine whether more traces match.
     const search = { ...baseRequest, limit: Math.min(offset + maxTurnsPerPage, limits.searchResultsMax) + 1 };
-    const result = await findOrderedTraces('oldest', search, reads, query.consistency);
+    const result = await findOrderedTraces('oldest', search, reads, {
+      archive: query.archive,
+      consistency: query.consistency,
+    });
     const reader = readerFactory.open(principal.tenants);
     // Acquire the permit now: once the response has started, a timeout could only abort the connection.
     await reader.acquirePermit();

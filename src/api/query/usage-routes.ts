@@ -5,7 +5,7 @@
 import type { FastifyInstance } from 'fastify';
 import { badRequest } from '../../common/errors.ts';
 import type { UsageResponse } from '../../common/api-types.ts';
-import { toCallSelection } from '../../query/agents/agent-usage.ts';
+import { toCallSelection, type UsageRequest } from '../../query/agents/agent-usage.ts';
 import { UsageSourceCollector } from '../../query/agents/usage-sources.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { noPrices } from '../prices/prices.ts';
@@ -15,6 +15,18 @@ import { resolveAggregationRange, resolveSteps } from '../parameters/time-range.
 import { createRouter } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import { findCoverageGaps, markGaps } from './gap-responses.ts';
+import { type ArchiveMode, readFromLog } from '../../service/read-sources.ts';
+import type { TraceReadApi } from '../../service/trace-store.ts';
+import type { Consistency } from '../../service/views/consistency.ts';
+
+export const readUsage = (
+  searches: TraceReadApi['searches'],
+  request: UsageRequest,
+  { archive, consistency }: { readonly archive: ArchiveMode; readonly consistency: Consistency | null },
+): ReturnType<typeof searches.aggregateUsage> =>
+  readFromLog(searches, { archive, time: request.steps.time, subject: 'usage reports' }, () =>
+    searches.aggregateUsage(request, consistency),
+  );
 
 export async function usageRoutes(
   server: FastifyInstance,
@@ -41,8 +53,11 @@ export async function usageRoutes(
         shouldDeferTotals,
         ...(sources && { sources }),
       };
-      const { usage, overTime, searchedToNs, hasMore, deferredTraces, approximate, ...freshness } =
-        await searches.aggregateUsage(request, query.consistency);
+      const { usage, overTime, searchedToNs, hasMore, deferredTraces, approximate, ...freshness } = await readUsage(
+        searches,
+        request,
+        query,
+      );
       setReadHeaders(headers, store.id, freshness);
       const response: UsageResponse = {
         usage,

@@ -7,6 +7,7 @@ import { measureSpans } from '../../service/measure-spans.ts';
 import type { AggregationResult, Consistency } from '../../service/views/consistency.ts';
 import { listAmountOperands, listOrphanWarnings, type ReportReads } from './orphan-warnings.ts';
 import type { Report } from './report-request.ts';
+import { readFromSources, type SourceRequest } from '../../service/read-sources.ts';
 
 export const describeAbsentName = (kind: 'key' | 'column', name: string): string =>
   `No span in the result has a value for the ${kind} ${name}: check its spelling.`;
@@ -14,9 +15,11 @@ export const describeAbsentName = (kind: 'key' | 'column', name: string): string
 export async function runAggregateReport(
   reads: ReportReads,
   consistency: Consistency | null,
-  { request, scope, warnings }: Report<MeasureRequest>,
+  { request, scope, warnings }: Report<MeasureRequest & SourceRequest>,
 ): Promise<AggregationResult<AggregateResponse>> {
-  const { result, ...freshness } = await measureSpans(reads.reads, consistency, request);
+  const { result, ...freshness } = await readFromSources(reads.reads.searches, request, (includesArchive) =>
+    measureSpans(reads.reads, consistency, { ...request, includesArchive }),
+  );
   const { by, total } = result;
   const names = hasGap(freshness.gaps, 'not-searched') ? [] : listAmountOperands(request.measures);
   const allWarnings = [

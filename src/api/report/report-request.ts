@@ -25,6 +25,7 @@ import type { RawParameters } from '../parameters/parameters.ts';
 import { expandNamedRange, resolveAggregationRange } from '../parameters/time-range.ts';
 import type { QueryParameters } from '../v1/route.ts';
 import type { routes } from '../v1/routes.ts';
+import type { SourceRequest } from '../../service/read-sources.ts';
 
 export interface Report<Request> {
   readonly request: Request;
@@ -92,7 +93,7 @@ export function resolveSelection(
 export function resolveMeasureReport(
   input: RequestInput<MeasureParameters>,
   purpose: 'chart' | 'export',
-): Report<MeasureRequest> {
+): Report<MeasureRequest & SourceRequest> {
   const { query, nowMs } = input;
   const { by, measure, order, step, timeZone, limit = Infinity } = query;
   // Other routes end a minute from now by default, which would lower the rates.
@@ -105,7 +106,7 @@ export function resolveMeasureReport(
   const isMonthly = typeof step === 'object' && step?.unit === 'mo';
   const request = {
     ...selection.request,
-    includesArchive: query.archive,
+    archive: query.archive,
     measures,
     by,
     stepMs,

@@ -41,6 +41,7 @@ import type { CountSpans, MetricRequest, SpanCounts } from './span-counts.ts';
 import { withRangeGaps } from '../../service/range-gaps.ts';
 import { describeGaps, hasGap, mergeGaps } from '../../common/gaps.ts';
 import { getGridTimeRange } from '../../query/traceql/metrics.ts';
+import { readFromLog, toCompatibilityMode } from '../../service/read-sources.ts';
 
 /** Maximum number of samples per series, and the target number if the request has no step. */
 const maxSamples = 10_000;
@@ -61,6 +62,9 @@ export interface MetricRouteOptions<Reads> extends Pick<ApiOptions, 'checkQuery'
   /** True on a gateway, which must choose the step before it knows whether its cells will use per-minute rollups. */
   readonly isGateway: boolean;
 }
+
+const hasExplicitRange = (query: RawParameters): boolean =>
+  ['start', 'end', 'since'].some((name) => getStringParameter(query, name) !== null);
 
 export async function tempoMetricRoutes<Reads extends Pick<TraceReadApi, 'searches'> & LongQueryRunner<Reads>>(
   server: FastifyInstance,
@@ -138,7 +142,14 @@ export async function tempoMetricRoutes<Reads extends Pick<TraceReadApi, 'search
         headers.headers({ 'content-type': cellCountsContentType });
         return encodeCellCounts(counts, executor);
       }
-      const result = await computeResult(request, metricRequest, countSpans);
+      const sources = {
+        archive: toCompatibilityMode({ hasStart: hasExplicitRange(request.query) }),
+        time: getGridTimeRange(metricRequest.getGrid(false)),
+        subject: 'TraceQL metrics',
+      };
+      const result = await readFromLog(reads.searches, sources, () =>
+        computeResult(request, metricRequest, countSpans),
+      );
       const chart = { query: metricRequest, series: result.series, grid: metricRequest.getGrid(result.isByMinute) };
       const exemplars = Map.groupBy(
         await readExemplars(shortReads.searches, chart, metricRequest.exemplarCount),

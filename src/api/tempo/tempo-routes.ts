@@ -35,6 +35,8 @@ import { createSearchTimeoutError, reportSearchProgress } from './progress.ts';
 import { createSpanCounter } from './span-counts.ts';
 import { tagListingRoutes } from './tag-routes.ts';
 import { traceByIdRoutes } from './trace-by-id.ts';
+import { toCompatibilityMode } from '../../service/read-sources.ts';
+import { withSourcesView } from '../query/search-view.ts';
 
 /** The Tempo version that Quorate reports. Grafana releases from 2024 would switch to gRPC for 2.2 or later. */
 const reportedTempoVersion = '2.1.0';
@@ -79,32 +81,31 @@ export async function tempoTraceRoutes(
       limit: parseTraceLimit(query),
       maxSpansPerSet: parseSpansPerSet(query),
     };
-    await setTranslatedQueryWarnings(reply, checkQuery, { traces: toCandidateCondition(traceql.spans) });
-    return serveLongQuery(
-      reply,
-      store.getScopedReadApi(principal),
-      limits.traceqlQueryMs,
-      async ({ searches }, headers) => {
-        const result = await searches.withSearchView(limits.searchStreamMs, null, async (view) => {
-          const found = await findTraces(search, view);
-          return { ...found, gaps: mergeGaps(found.gaps, view.findRangeGaps?.(search.time) ?? []) };
-        });
-        if (result.searchedToNs !== null && result.traces.length === 0) throw createSearchTimeoutError();
-        if (result.searchedToNs !== null && isFromGrafana(reply.request))
-          throw createUnfinishedSearchError(result.traces.length);
-        setReadHeaders(headers, store.id, result);
-        // The web UI of a 1.2.0 gateway searches here for links to a span, and checks only for this header.
-        if (gatewayHeader in reply.request.headers && (result.gaps.length > 0 || result.searchedToNs !== null))
-          void headers.headers({ 'quorate-partial': 'search' });
-        return {
-          traces: [
-            ...(isFromGrafana(reply.request) ? createWarningRows(result.gaps, search.time.toNs) : []),
-            ...result.traces.map((trace) => formatTrace(trace, text !== null)),
-          ],
-          metrics: reportSearchProgress(headers, result, search.time),
-        };
-      },
-    );
+    const traces = toCandidateCondition(traceql.spans);
+    await setTranslatedQueryWarnings(reply, checkQuery, { traces });
+    const clientReads = store.getScopedReadApi(principal);
+    const archive = toCompatibilityMode({ hasStart: search.time.fromNs > 0n });
+    const sources = { traces, time: search.time, archive, clientSearches: clientReads.searches };
+    return serveLongQuery(reply, clientReads, limits.traceqlQueryMs, async ({ searches }, headers) => {
+      const result = await withSourcesView(searches, sources, async (view) => {
+        const found = await findTraces(search, view);
+        return { ...found, gaps: mergeGaps(found.gaps, view.findRangeGaps?.(search.time) ?? []) };
+      });
+      if (result.searchedToNs !== null && result.traces.length === 0) throw createSearchTimeoutError();
+      if (result.searchedToNs !== null && isFromGrafana(reply.request))
+        throw createUnfinishedSearchError(result.traces.length);
+      setReadHeaders(headers, store.id, result);
+      // The web UI of a 1.2.0 gateway searches here for links to a span, and checks only for this header.
+      if (gatewayHeader in reply.request.headers && (result.gaps.length > 0 || result.searchedToNs !== null))
+        void headers.headers({ 'quorate-partial': 'search' });
+      return {
+        traces: [
+          ...(isFromGrafana(reply.request) ? createWarningRows(result.gaps, search.time.toNs) : []),
+          ...result.traces.map((trace) => formatTrace(trace, text !== null)),
+        ],
+        metrics: reportSearchProgress(headers, result, search.time),
+      };
+    });
   });
 }
 

@@ -21,11 +21,11 @@ import {
   q,
   queryTimeout,
   readHeaders,
-  strictBooleanField,
   stringField,
   warningHeader,
 } from './fields.ts';
 import type { Route, RouteField } from './route.ts';
+import { archiveField } from './archive-parameter.ts';
 
 /** Ignores empty values, as in the unfilled field of a form. */
 export const repeatedField = <Item>(
@@ -102,9 +102,8 @@ export const aggregateRoute = {
     heatmap: stringField('Also return the distribution of `duration` or of a numeric attribute in each step.'),
     ...durationRange,
     timeout: queryTimeout,
-    archive: strictBooleanField(
-      false,
-      'Also read the archive, which is much slower. `timeout` then defaults to `max`. Only conditions, keys and measures of single spans are supported. `/api/v1/traces/archived` estimates the size.',
+    archive: archiveField(
+      'With the archive, `timeout` defaults to `max`, and only conditions, keys and measures of single spans are supported.',
     ),
     estimate: booleanField(
       'Estimate distinct counts above 10,000, with a standard error of 1%. This works for any number of values. An error has `canEstimate: true` if this would avoid it.',

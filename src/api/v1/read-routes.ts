@@ -46,6 +46,7 @@ import {
 import type { Route } from './route.ts';
 import { aggregateRoute, checkQueryRoute } from './aggregate-route.ts';
 import { joinRoute } from './join-route.ts';
+import { archiveField, logOnlyField } from './archive-parameter.ts';
 
 const defaultSearchLimit = 20;
 const maxColumns = 8;
@@ -146,7 +147,7 @@ export const readRoutes = {
       ...durationRange,
       order: enumField(
         ['newest', 'oldest', 'longest'],
-        'The sort order. `oldest` and `longest` return a single page, and cannot be combined with `after` or `archive`.',
+        'The sort order. `oldest` and `longest` return a single page, and cannot be combined with `after`.',
       ),
       columns: field(
         optionalString,
@@ -159,7 +160,9 @@ export const readRoutes = {
         parseMatchingSpanLimit,
       ),
       turns: booleanField('Add a summary of what an AI agent did to each trace.'),
-      archive: strictBooleanField(false, 'Also search the archive, which takes longer.'),
+      archive: archiveField(
+        'A search without a start returns the matches of the log first. Its cursor then leads into the archive.',
+      ),
       ...searchRange,
       timeout: queryTimeout,
     },
@@ -198,6 +201,7 @@ export const readRoutes = {
         (value) => (value === undefined ? null : parseQueryParameter(value)),
       ),
       ...timeRange,
+      archive: logOnlyField,
     },
     response: { description: 'The distinguishing conditions.', json: 'traceComparison', headers: readHeaders },
   },
@@ -232,6 +236,7 @@ export const readRoutes = {
       ...durationRange,
       ...timeSeries,
       timeout: queryTimeout,
+      archive: aggregateRoute.query.archive,
     },
     response: {
       description: 'A time series for each group.',
@@ -251,6 +256,7 @@ export const readRoutes = {
       after: { schema: optionalString.describe('The `next` cursor of the previous page.'), parse: parseTurnOffset },
       ...durationRange,
       ...searchRange,
+      archive: archiveField(),
     },
     response: { description: 'A page of turns, oldest first.', json: 'turnPage', headers: readHeaders },
   },
@@ -273,6 +279,7 @@ export const readRoutes = {
       q,
       ...timeSeries,
       timeout: queryTimeout,
+      archive: logOnlyField,
     },
     response: { description: 'The usage of each group and model.', json: 'usageReport', headers: readHeaders },
   },

@@ -18,6 +18,8 @@ import { formatAnnotation } from './encode-spans.ts';
 export interface ZipkinSearch {
   readonly traces: TraceCondition;
   readonly time: TimeRangeNs;
+  /** False if the start of `time` is a default. */
+  readonly hasStart: boolean;
   readonly limit: number;
 }
 
@@ -66,6 +68,7 @@ export async function parseZipkinSearch(
         : { kind: 'and', operands: criteria.map((criterion) => requireSomeSpan([...serviceConditions, criterion])) },
     // Zipkin compares times at microsecond precision.
     time: { fromNs: BigInt(fromMs) * nsPerMs, toNs: BigInt(endMs) * nsPerMs + nsPerUs - 1n },
+    hasStart: ['lookback', 'endTs'].some((name) => getPositiveParameter(query, name) !== null),
     limit,
   };
 }
@@ -102,6 +105,8 @@ export const findStoredServiceNames = async (service: string, listings: ListingS
 /** Matches every stored spelling of the service name, because the trace index is case-sensitive. */
 async function buildServiceCondition(service: string, listings: ListingService): Promise<SpanCondition> {
   const storedNames = await findStoredServiceNames(service, listings);
+  // The listing lacks a service that has only archived spans.
+  if (storedNames.length === 0) return { kind: 'service', test: buildCaseInsensitiveTest(service) };
   return {
     kind: 'or',
     operands: [...new Set([service, ...storedNames])].map((text) => ({

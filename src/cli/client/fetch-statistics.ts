@@ -10,10 +10,14 @@ interface Statistics<Body> {
   readonly isPartial: boolean;
 }
 
-/** Runs a long query, and reports its gaps in warnings and the exit code. */
-export async function fetchStatistics<Body>(url: string, path: string): Promise<Statistics<Body>> {
+/** Runs a long query, and reports its gaps in warnings and the exit code. `archive` is that parameter of `path`. */
+export async function fetchStatistics<Body>(
+  url: string,
+  path: string,
+  archive: string | null = null,
+): Promise<Statistics<Body>> {
   const { headers, body, gaps } = await fetchLongQuery<Body>(url, path);
-  reportRangeGaps(gaps);
+  reportRangeGaps(gaps, archive);
   for (const warning of parseWarningHeader(headers)) process.stderr.write(`${sanitizeForTerminal(warning)}\n`);
   return { body, isPartial: gaps.some(isFailureGap) };
 }

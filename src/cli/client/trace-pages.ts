@@ -4,7 +4,7 @@
  * traces are wanted, or after a page has timed out.
  */
 import { parseGapFields } from '../../common/gap-encoding.ts';
-import { type Gap, isArchivedGap, isPermanentGap, mergeGaps } from '../../common/gaps.ts';
+import { type Gap, mergeGaps } from '../../common/gaps.ts';
 import { nsPerMs } from '../../common/units.ts';
 import { CommandError } from '../command.ts';
 import type { ArchiveScanEstimate, TraceOverview } from '../../common/api-types.ts';
@@ -45,8 +45,8 @@ export class TracePager {
   warnings: readonly string[] = [];
   /** The gaps of all pages so far. */
   gaps: readonly Gap[] = [];
-  /** Whether the archive has traces that have expired from the log, and that the search did not cover. */
-  hasSkippedArchive = false;
+  /** Whether the log has no further matches, and the next page comes from the archive. */
+  isArchiveNext = false;
   /** Whether a search with `order`, which has a single page, has timed out. */
   isRankingIncomplete = false;
 
@@ -55,9 +55,9 @@ export class TracePager {
     this.#parameters = parameters;
   }
 
-  /** A node sends nothing while it reads the archive, so archive searches get more time. */
+  /** A node sends nothing while it reads the archive, so a search that may do so gets more time. */
   get #idleTimeoutMs(): number {
-    return clientTimeoutMs + (this.#parameters['archive'] === 'true' ? limits.archiveSearchMs : 0);
+    return clientTimeoutMs + (this.#parameters['archive'] === 'false' ? 0 : limits.archiveSearchMs);
   }
 
   get hasMore(): boolean {
@@ -90,8 +90,7 @@ export class TracePager {
       this.#searchedBackToNs = trailer.searchedTo;
       this.warnings = trailer.warnings ?? this.warnings;
       this.gaps = mergeGaps(this.gaps, gaps);
-      if (gaps.some(isPermanentGap))
-        this.hasSkippedArchive = gaps.some(isArchivedGap) || (await this.#hasArchivedTraces());
+      this.isArchiveNext = trailer.isArchiveNext === true;
       if (remainingCount <= 0 || trailer.next === null) return;
       onContinue();
     }
@@ -121,17 +120,9 @@ export class TracePager {
     yield* traces;
     return { trailer: body, gaps: gaps.filter(({ kind }) => kind !== 'more-pages'), traceCount: traces.length };
   }
-
-  /** Whether a search with `--archive` would cover traces that this search does not. */
-  async #hasArchivedTraces(): Promise<boolean> {
-    if (this.#parameters['archive'] === 'true') return false;
-    // The estimate only adds a hint, so its failure must not fail the search.
-    const estimate = await fetchArchiveScanEstimate(this.#url, this.#parameters).catch(() => null);
-    return estimate !== null && estimate.hasArchive && (estimate.files > 0 || estimate.sizeHidden === true);
-  }
 }
 
-/** Returns how much data a search with `--archive` would read. */
+/** Returns how much data a search of the archive would read. */
 export async function fetchArchiveScanEstimate(
   url: string,
   { q = null, from = null, to = null }: SearchParameters,

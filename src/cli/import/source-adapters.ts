@@ -11,7 +11,7 @@ import type { InputRecord } from './read-records.ts';
 import { JsonSplitter } from './split-json.ts';
 import { tryParseJson, type SourceClient } from './source-client.ts';
 import { tryWalkExport } from './to-otlp.ts';
-import { isPermanentGap, selectGaps } from '../../common/gaps.ts';
+import { isArchivedGap, selectGaps } from '../../common/gaps.ts';
 
 /** A time range in Unix milliseconds. */
 export interface SearchPeriod {
@@ -78,25 +78,10 @@ export async function detectSource(client: SourceClient, onGap: GapListener): Pr
   return null;
 }
 
-/** Returns null if the response is not the status of a Quorate cluster. */
-function countArchivedFiles(body: Buffer): number | null {
-  const status = tryParseJson(body) as {
-    readonly clusterId?: string;
-    readonly archive?: { readonly files: number } | null;
-  } | null;
-  return status?.clusterId === undefined ? null : (status.archive?.files ?? 0);
-}
-
 async function probeQuorate(client: SourceClient, onGap: GapListener): Promise<SourceAdapter | null> {
-  const { body, headers } = await client.request('/api/v1/cluster');
-  const fileCount = countArchivedFiles(body);
-  if (fileCount === null) return null;
+  const status = tryParseJson((await client.request('/api/v1/cluster')).body) as { readonly clusterId?: string } | null;
+  if (status?.clusterId === undefined) return null;
   await checkServerVersion(client.url, (path) => client.request(path));
-  let hasArchive = fileCount > 0;
-  // A gateway returns the status of its first cell. A cell whose status is unknown is assumed to have an archive.
-  for (const cell of headers.get('quorate-skipped-cells')?.split(', ') ?? [])
-    hasArchive ||=
-      countArchivedFiles((await client.request(`/api/v1/cluster?cell=${encodeURIComponent(cell)}`)).body) !== 0;
   const reportGoneCells = (responseHeaders: Headers): void => {
     for (const { cell } of selectGaps(parseGapHeaders(responseHeaders), 'cell-gone'))
       onGap(`skipped cell ${cell}, whose state is "gone"`);
@@ -128,8 +113,8 @@ async function probeQuorate(client: SourceClient, onGap: GapListener): Promise<S
       const query = new URLSearchParams({ ...range, ...filter, ...(cursor === '' ? {} : { after: cursor }) });
       const { value: page, ...response } = await client.fetchList(`/api/v1/traces?${String(query)}`, quoratePageSchema);
       reportGoneCells(response.headers);
-      if (hasArchive && parseGapFields(page).some(isPermanentGap))
-        onGap('has older traces in its archive, which cannot be imported');
+      // A source of release 1.2.0 does not search its archive by itself.
+      if (parseGapFields(page).some(isArchivedGap)) onGap('has older traces in its archive: upgrade it to import them');
       ids.push(...page.traces.map(({ traceId }) => traceId));
       cursor = page.next;
     }

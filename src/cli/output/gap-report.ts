@@ -1,5 +1,5 @@
 /** Maps the gaps of a result to the warnings and the exit code of a command. */
-import { describeGaps, type Gap } from '../../common/gaps.ts';
+import { describeGaps, type Gap, isArchivedGap } from '../../common/gaps.ts';
 import { archiveRepairHint } from '../client/fetch-json.ts';
 import { sanitizeForTerminal } from './terminal-text.ts';
 
@@ -22,7 +22,11 @@ const outcomes: Readonly<Record<Gap['kind'], { readonly isFailure: boolean; read
   unrecognized: { isFailure: true },
 };
 
-export const isFailureGap = ({ kind }: Gap): boolean => outcomes[kind].isFailure;
+export const isFailureGap = (gap: Gap): boolean => outcomes[gap.kind].isFailure || isArchivedGap(gap);
+
+/** `archive` is the parameter of the request. After `--archive=false`, the archive is not missing from the result. */
+export const listFailureGaps = (gaps: readonly Gap[], archive: string | null): Gap[] =>
+  gaps.filter((gap) => isFailureGap(gap) && !(archive === 'false' && isArchivedGap(gap)));
 
 /** Returns null if there are no gaps. */
 export function formatGapWarning(gaps: readonly Gap[], subject: 'trace' | 'time range'): string | null {
@@ -35,8 +39,8 @@ export const omitCellGaps = (gaps: readonly Gap[]): Gap[] =>
   gaps.filter(({ kind }) => kind !== 'cell-unreachable' && kind !== 'cell-gone');
 
 /** Warns on stderr about the gaps of a time range, and sets the exit code to 1 if one of them is a failure. */
-export function reportRangeGaps(gaps: readonly Gap[]): void {
+export function reportRangeGaps(gaps: readonly Gap[], archive: string | null): void {
   const warning = formatGapWarning(omitCellGaps(gaps), 'time range');
   if (warning !== null) process.stderr.write(`${warning}\n`);
-  if (gaps.some(isFailureGap)) process.exitCode = 1;
+  if (listFailureGaps(gaps, archive).length > 0) process.exitCode = 1;
 }

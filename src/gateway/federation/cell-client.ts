@@ -14,6 +14,8 @@ import type { MemberResponse } from '../member.ts';
 export interface CellTarget {
   readonly name: string;
   readonly state?: CellState;
+  /** Absent for a member. See `Cell.mayHaveArchivedSince`. */
+  readonly mayHaveArchivedSince?: (fromMs: number) => boolean;
   readonly request: (request: CellRequest & { readonly headers: UpstreamHeaders }) => Promise<MemberResponse>;
 }
 

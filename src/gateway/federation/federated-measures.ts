@@ -5,18 +5,17 @@
  */
 import { type CellTabulation, decodeCellTabulation } from '../../api/query/cell-tabulation.ts';
 import { routes } from '../../api/v1/routes.ts';
-import { badRequest } from '../../common/errors.ts';
 import { mergeGaps } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { formatMeasure } from '../../common/measures.ts';
 import type { Executor } from '../../platform/executor.ts';
 import type { CallCostEstimator } from '../../query/agents/trace-calls.ts';
+import { requireArchiveSupport } from '../../query/archive-support.ts';
 import { sumCounts } from '../../query/counts.ts';
 import { formatPartition } from '../../query/budget/key-partition.ts';
 import type { MemoryBudget, QueryMemory } from '../../query/budget/memory-budget.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
-import { matchName } from '../../query/language/query.ts';
 import {
   createMeasureGrid,
   type MeasureQuery,
@@ -30,6 +29,7 @@ import { selectMeasuredRecords, tabulateSpans } from '../../query/measure/tabula
 import { getStepRange, listStepStartsMs } from '../../query/time/step-grid.ts';
 import type { RetainedTabulation } from '../../service/statistics.ts';
 import { type AggregationResult, type Consistency, withFreshness } from '../../service/views/consistency.ts';
+import { fetchFromSources, noSpans } from './cell-archives.ts';
 import {
   CellFanOut,
   type CellParameters,
@@ -47,24 +47,24 @@ export interface MeasureOptions extends FanOutOptions {
   readonly memoryBudget: MemoryBudget;
 }
 
-/** The summaries of the index rule it out at once. */
-const noSpan = matchName('service', 'quorate.no-such-service');
-
 export async function tabulateCells(
   options: MeasureOptions,
   searches: Pick<FederatedSearchService, 'withSearchView'>,
   consistency: Consistency | null,
   query: MeasureQuery,
 ): Promise<AggregationResult<RetainedTabulation>> {
-  if (query.includesArchive === true)
-    throw badRequest(
-      'a gateway with several cells cannot aggregate or export their archives: send the request to a node of each cell, or query the files with SQL',
-    );
-  const memory = options.memoryBudget.open();
+  const { includesArchive = false } = query;
   const plan = planMeasures(query);
+  if (includesArchive) requireArchiveSupport(query.traces, needsWholeTraces(plan));
+  const memory = options.memoryBudget.open();
   if (hasOnlySpanConditions(query.traces) && !needsWholeTraces(plan)) {
     const visitedRecords = selectMeasuredRecords(plan);
-    const spans = { condition: getPrimarySpanCondition(query.traces), time: query.time, visitedRecords };
+    const spans = {
+      condition: getPrimarySpanCondition(query.traces),
+      time: query.time,
+      visitedRecords,
+      includesArchive,
+    };
     return withSplitRecordGaps(options, consistency, spans, mergeCellTables(options, consistency, memory, query)).catch(
       (error: unknown) => {
         memory.release();
@@ -83,7 +83,7 @@ export async function tabulateCells(
     : join(() => null));
   // A join does not report what the range has lost, or what is in the archives. An aggregation of no spans does.
   const { result, gaps } = await mergeCellTables(options, consistency, memory, {
-    traces: { kind: 'some', spans: noSpan },
+    traces: noSpans,
     time: query.time,
     measures: [],
   }).finally(memory.release);
@@ -142,8 +142,16 @@ async function* fetchTabulations(
   query: MeasureQuery,
 ): AsyncGenerator<readonly [CellTabulation, number]> {
   const fetchAll = async (overrides: CellParameters): Promise<CellTabulation[]> => {
-    const responses = await fanOut.fetchAll(routes.aggregateSpans.path, { ...parameters, ...overrides });
-    return responses.map(({ body }) => decodeCellTabulation(body));
+    const fetchCell = (cell: string) =>
+      fetchFromSources(
+        fanOut,
+        cell,
+        routes.aggregateSpans.path,
+        { ...parameters, ...overrides },
+        query.includesArchive === true,
+      );
+    const responses = await Promise.all(fanOut.cellNames.map(fetchCell));
+    return responses.filter((response) => response !== null).map(({ body }) => decodeCellTabulation(body));
   };
   const grid = createMeasureGrid(query);
   const { zonedSteps, stepMs = null } = query;

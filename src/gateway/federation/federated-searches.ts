@@ -21,18 +21,19 @@ import {
   type TraceComparisonRequest,
   compareTraces,
 } from '../../query/compare/compare-traces.ts';
+import { createArchivedSpansError } from '../../query/archive-support.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import { everySpan, type SpanCondition } from '../../query/language/query.ts';
 import { toRecordCondition } from '../../query/language/record-condition.ts';
 import { createReadView, type TraceIdPage } from '../../query/read-view.ts';
 import type { SpanSlice } from '../../query/spans/span-slice.ts';
 import { PartialTraceFilter } from '../../query/search/partial-traces.ts';
-import { type RankedSummary, search, type SearchOptions } from '../../query/search/search.ts';
+import { createMatchTest } from '../../query/search/match-test.ts';
+import { type RankedSummary, search, type SearchOptions, type SearchPosition } from '../../query/search/search.ts';
 import { sampleTraces, type TraceSample } from '../../query/search/trace-sample.ts';
 import type { TimeRangeNs } from '../../query/time/time-range.ts';
 import type { Visibility } from '../../query/visibility.ts';
 import { asIndex, type LogIndex } from '../../raft/types.ts';
-import { requireArchiveHeader } from '../../service/archive/archive-lookup.ts';
 import { type Consistency, type Freshness, withFreshness } from '../../service/views/consistency.ts';
 import {
   createInvalidTokenError,
@@ -41,22 +42,22 @@ import {
   type SearchContinuation,
 } from '../../service/page-token.ts';
 import { canMissingDataPreventMatch } from '../../service/partial-match.ts';
-import { type TraceStream, markArchived, prependResult, type SearchPageRequest } from '../../service/searches.ts';
+import {
+  type TraceStream,
+  markArchived,
+  prependResult,
+  type SearchCriteria,
+  type SearchPageRequest,
+  toPageTokens,
+} from '../../service/searches.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import { toHex } from '../../store/record.ts';
-import {
-  CellFanOut,
-  type FanOutOptions,
-  type CellResponse,
-  type CellParameters,
-  formatRangeParameters,
-  isBadRequest,
-  parseJsonBody,
-} from './fan-out.ts';
+import { CellFanOut, type FanOutOptions, formatRangeParameters, parseJsonBody } from './fan-out.ts';
 import { computeFederatedUsage } from './federated-usage.ts';
 import { selectPlaceholderSpans } from './split-records.ts';
 import { readAllPages, addCellToGaps } from './trace-pages.ts';
 import { withRangeGaps } from '../../service/range-gaps.ts';
+import { fetchFromSources, findArchivedGapsInCells, requireArchiveOptions } from './cell-archives.ts';
 import { toQueryLanguageCondition } from './cell-conditions.ts';
 import type { ApiResponse } from '../../api/v1/client-types.ts';
 import { getAppliedIndex, retryWhileBehind } from './cell-lag.ts';
@@ -64,7 +65,6 @@ import { FederatedJoinSource } from './federated-join.ts';
 
 /** Number of candidates in the first page requested from a cell. Later pages are larger. */
 const firstPageSize = 20;
-const requireArchiveOptions = { headers: { [requireArchiveHeader]: '1' } };
 
 type NodeSearches = TraceReadApi['searches'];
 
@@ -82,6 +82,8 @@ interface SearchState {
   gaps: readonly Gap[];
   /** The IDs of traces found in a cell's archive. Null if archives are not searched. */
   readonly archivedTraceIds: Set<string> | null;
+  /** Selects the traces that the search must not return. */
+  readonly isOmitted?: ((traceId: Uint8Array) => Promise<boolean>) | undefined;
 }
 
 export interface FederatedSearchOptions extends FanOutOptions {
@@ -163,9 +165,37 @@ export class FederatedSearchService implements NodeSearches {
     );
   }
 
+  findArchivedGaps(time: TimeRangeNs): Promise<readonly Gap[]> {
+    return findArchivedGapsInCells(this.#options, time);
+  }
+
+  /** Rejects with `includesArchive`, because a gateway reads the spans of its cells through a join. */
   async withSearchView<Result extends object>(
     workMs: number,
     consistency: Consistency | null,
+    run: (options: SearchOptions) => Promise<Result>,
+    includesArchive = false,
+  ): Promise<Result & Freshness> {
+    if (includesArchive) throw createArchivedSpansError();
+    return this.#withView(workMs, consistency, { snapshot: new Map(), gaps: [], archivedTraceIds: null }, run);
+  }
+
+  withArchiveSearchView<Result extends object>(
+    { time }: SearchCriteria,
+    consistency: Consistency | null,
+    run: (options: SearchOptions) => Promise<Result>,
+  ): Promise<Result & Freshness> {
+    const state = { snapshot: new Map(), gaps: [], archivedTraceIds: new Set<string>() };
+    return this.#withView(limits.archiveSearchMs, consistency, state, async (view) => {
+      const result: Result & Partial<Freshness> = await run(view);
+      return { ...result, gaps: mergeGaps(result.gaps ?? [], view.findRangeGaps?.(time) ?? []) };
+    });
+  }
+
+  async #withView<Result extends object>(
+    workMs: number,
+    consistency: Consistency | null,
+    state: SearchState,
     run: (options: SearchOptions) => Promise<Result>,
   ): Promise<Result & Freshness> {
     const fanOut = new CellFanOut(this.#options, consistency);
@@ -173,7 +203,6 @@ export class FederatedSearchService implements NodeSearches {
     // Raise the time budget. Each trace costs a request to every cell, so the budget that suffices on a node would
     // often yield an empty sample.
     const budgetMs = Math.max(workMs, limits.searchStreamMs);
-    const state = { snapshot: new Map(), gaps: [], archivedTraceIds: null };
     const memory = this.#options.memoryBudget.open();
     try {
       const result = await run({ ...this.#createSearchOptions(fanOut, budgetMs, state), memory });
@@ -194,17 +223,23 @@ export class FederatedSearchService implements NodeSearches {
 
   async *#search(request: SearchPageRequest, fanOut: CellFanOut): TraceStream {
     const continuation = decodeFederatedToken(request);
+    const criteria = { traces: request.query.traces, time: continuation?.time ?? request.time };
+    const { traces, time } = criteria;
+    const snapshot = new Map(continuation?.snapshot);
+    const logState = { snapshot, gaps: [], archivedTraceIds: null };
     const state: SearchState = {
-      snapshot: new Map(continuation?.snapshot),
+      snapshot,
       tokenSnapshot: continuation?.snapshot,
       gaps: [],
       archivedTraceIds: request.archive === undefined ? null : new Set(),
+      isOmitted:
+        request.omitsLogMatches === true
+          ? createMatchTest(criteria, this.#createSearchOptions(fanOut, request.timeBudgetMs, logState))
+          : undefined,
     };
-    const time = continuation?.time ?? request.time;
     const release = await this.#acquirePermit(fanOut);
     const memory = this.#options.memoryBudget.open();
     try {
-      const { traces } = request.query;
       const options = this.#createSearchOptions(
         fanOut,
         request.timeBudgetMs,
@@ -216,12 +251,15 @@ export class FederatedSearchService implements NodeSearches {
         { ...options, memory, ...(request.visit && { visit: request.visit }) },
       );
       const { next, ...end } = yield* markArchived(results, state.archivedTraceIds ?? new Set());
-      if (next === null) return { ...end, next, gaps: options.findRangeGaps?.(time) ?? [] };
-      const token = encodePageToken(request.query, { snapshot: emptyReadSnapshot, time, position: next });
+      const encodeToken = (position: SearchPosition): string =>
+        encodeFederatedToken(encodePageToken(request.query, { snapshot: emptyReadSnapshot, time, position }), snapshot);
       return {
         ...end,
-        next: encodeFederatedToken(token, state.snapshot),
-        gaps: mergeGaps(selectGaps(state.gaps, 'faulty-file'), options.partialTraces?.gaps ?? []),
+        ...toPageTokens(request, criteria, next, encodeToken),
+        gaps:
+          next === null
+            ? (options.findRangeGaps?.(time) ?? [])
+            : mergeGaps(selectGaps(state.gaps, 'faulty-file'), options.partialTraces?.gaps ?? []),
       };
     } finally {
       memory.release();
@@ -239,12 +277,14 @@ export class FederatedSearchService implements NodeSearches {
   ): SearchOptions {
     const { clock, codec, executor } = this.#options;
     const query = this.#options.cellQueries?.query;
-    const toDeadlineMs = (ms: number): number =>
-      query?.deadlineMs ?? clock.monotonicMs() + Math.min(ms, limits.readDeadlineMs);
+    const maxMs = state.archivedTraceIds === null ? limits.readDeadlineMs : limits.archiveSearchMs;
+    const toDeadlineMs = (ms: number): number => query?.deadlineMs ?? clock.monotonicMs() + Math.min(ms, maxMs);
     const join = new FederatedJoinSource(fanOut, state.snapshot, { executor, visibility: this.#visibility });
     const expiryGapsByTrace = new Map<string, readonly Gap[]>();
     const partialTraces =
-      state.archivedTraceIds === null ? this.#createPartialTraceFilter(fanOut, expiryGapsByTrace) : undefined;
+      state.archivedTraceIds === null
+        ? this.#createPartialTraceFilter(fanOut, expiryGapsByTrace)
+        : new PartialTraceFilter({ findGaps: async (traceId) => expiryGapsByTrace.get(toHex(traceId)) ?? [] });
     const view = createReadView({
       clock,
       codec,
@@ -262,6 +302,7 @@ export class FederatedSearchService implements NodeSearches {
           (cell) => (_records, time, spans) => findSplitRecordsInCell(cell, { spans, time }, fanOut, state),
         ),
         read: async (traceId) => {
+          if ((await state.isOmitted?.(traceId)) === true) return [];
           const { slices, gaps } = await readAllPages(fanOut, traceId, state.snapshot, {
             // Spans that the candidate search does not cover must not count, because they could raise the rank of a
             // trace above the pages that have been returned (rule S4 in docs/protocol.md).
@@ -337,7 +378,8 @@ async function* findCandidatesInCell(
     // A node checks that it has the snapshot of its own page token, but knows nothing of the gateway's.
     const minIndex = after === null ? (state.tokenSnapshot?.get(cell) ?? 0) : 0;
     const request = { ...parameters, limit, after };
-    const response = await retryWhileBehind(() => fetchPage(cell, request, fanOut, state), minIndex, fanOut.clock);
+    const send = () => fetchFromSources(fanOut, cell, '/api/v1/traces', request, state.archivedTraceIds !== null);
+    const response = await retryWhileBehind(send, minIndex, fanOut.clock);
     if (response === null) return;
     const { traces, searchedTo, next, ...gapFields } = parseJsonBody(response) as CellPage;
     // The cell's search covered the log at least up to this index. Spans that arrive later appear on no page.
@@ -354,24 +396,6 @@ async function* findCandidatesInCell(
     if (next === null) return;
     after = next;
   }
-}
-
-/** If a cell has no archive, only its log is searched. */
-async function fetchPage(
-  cell: string,
-  parameters: CellParameters,
-  fanOut: CellFanOut,
-  { archivedTraceIds }: SearchState,
-): Promise<CellResponse | null> {
-  const path = '/api/v1/traces';
-  if (archivedTraceIds === null) return fanOut.fetchFromCell(cell, path, parameters);
-  try {
-    return await fanOut.fetchFromCell(cell, path, { ...parameters, archive: 'true' }, requireArchiveOptions);
-  } catch (error) {
-    if (!isBadRequest(error)) throw error;
-  }
-  // If the request is invalid regardless of `archive`, this rejects with `bad-request` too.
-  return fanOut.fetchFromCell(cell, path, parameters);
 }
 
 /** A gateway has no logs of its own. */

@@ -39,6 +39,7 @@ import {
 } from './fan-out.ts';
 import { computeSplitSearchDeadlineMs, findUnjoinedTraces, idsPerSearch, type SearchPage } from './unjoined-traces.ts';
 import { toRecordCondition } from '../../query/language/record-condition.ts';
+import { logOnlyParameter } from './cell-archives.ts';
 
 const traceConcurrency = 16;
 /** Their IDs must fit in a URL. */
@@ -64,7 +65,12 @@ export async function computeFederatedUsage(
     throw badRequest('sources and excludeTraces apply to one cell: send the request to a node');
   return CellFanOut.run(options, consistency, async (fanOut) => {
     const fetchUsage = (passParameters: CellParameters): Promise<UsageResponse[]> =>
-      fanOut.fetchJson('/api/v1/usage', { ...parameters, ...passParameters, ...closedRangeParameter });
+      fanOut.fetchJson('/api/v1/usage', {
+        ...parameters,
+        ...passParameters,
+        ...closedRangeParameter,
+        ...logOnlyParameter,
+      });
     const hasSeveralCells = fanOut.cellNames.length > 1;
     const visitedRecords = (calls.traces && toRecordCondition(calls.traces, { includesNegated: true })) ?? undefined;
     const [firstResponses, unjoinedIds] = await Promise.all([
@@ -147,6 +153,7 @@ async function findSplitTraces(
           q,
           limit: limits.searchResultsMax,
           after,
+          ...logOnlyParameter,
         });
         if (response === null) return false;
         const { traces, next } = parseJsonBody(response) as SearchPage;

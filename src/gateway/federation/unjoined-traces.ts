@@ -10,6 +10,7 @@ import { everySpan, type SpanCondition } from '../../query/language/query.ts';
 import { hasAttribute, toRecordCondition } from '../../query/language/record-condition.ts';
 import { type TimeRangeNs, toRecordTimeRange } from '../../query/time/time-range.ts';
 import type { Consistency, Freshness } from '../../service/views/consistency.ts';
+import { fetchFromSources } from './cell-archives.ts';
 import { formatCondition, isExpressible, toQueryLanguageCondition } from './cell-conditions.ts';
 import { canDuplicatesChangeMatches } from './duplicate-spans.ts';
 import { CellFanOut, type FanOutOptions, formatRangeParameters, isBadRequest, parseJsonBody } from './fan-out.ts';
@@ -21,6 +22,7 @@ export interface CountedSpans {
   readonly time: TimeRangeNs;
   /** Selects the records with attributes that are measured or grouped by. */
   readonly visitedRecords?: SpanCondition | undefined;
+  readonly includesArchive?: boolean;
 }
 
 export type SearchPage = Pick<ApiResponse<'searchTraces'>, 'traces' | 'next'>;
@@ -54,7 +56,7 @@ export async function withSplitRecordGaps<Result extends Freshness>(
 export async function findUnjoinedTraces(
   options: FanOutOptions,
   consistency: Consistency | null,
-  { condition, time, visitedRecords }: CountedSpans,
+  { condition, time, visitedRecords, includesArchive = false }: CountedSpans,
   maxTraces: number,
 ): Promise<string[] | null> {
   const inputs = visitedRecords === undefined ? condition : allOf(condition, visitedRecords);
@@ -76,7 +78,9 @@ export async function findUnjoinedTraces(
     let after: string | null = null;
     do {
       isComplete &&= traceIds.size <= maxTraces && options.clock.monotonicMs() < deadlineMs;
-      const response = isComplete ? await fanOut.fetchFromCell(cell, '/api/v1/traces', { ...parameters, after }) : null;
+      const response = isComplete
+        ? await fetchFromSources(fanOut, cell, '/api/v1/traces', { ...parameters, after }, includesArchive)
+        : null;
       if (response === null) return;
       const page = parseJsonBody(response) as SearchPage;
       if (page.traces.length > 0) yield page.traces;
@@ -97,6 +101,8 @@ export async function findUnjoinedTraces(
   }
 
   async function mayHaveCopies(cell: string, spans: SpanCondition): Promise<boolean> {
+    // A histogram covers only the log.
+    if (includesArchive) return true;
     const parameters = { q: formatCondition(spans), ...formatRangeParameters({ ...time, toNs: time.toNs + 1n }) };
     const response = await fanOut.fetchFromCell(cell, '/api/v1/traces/histogram', parameters);
     if (response === null) return false;

@@ -8,10 +8,11 @@ import type { ReadableArchive } from '../../archive/archive-reader.ts';
 import { getContentKind, isHeldByOtherTenant } from '../../archive/file-name.ts';
 import { memoizeByJournal } from '../../archive/journal-memo.ts';
 import type { UnadoptedFile } from '../../archive/take-over/unadopted-files.ts';
+import { archivedGap, type Gap } from '../../common/gaps.ts';
 import { minuteMs, nsPerMs, nsPerUs } from '../../common/units.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { withTimeout } from '../../platform/timers.ts';
-import type { TimeRangeNs } from '../../query/time/time-range.ts';
+import { allTime, type TimeRangeNs } from '../../query/time/time-range.ts';
 import type { Visibility } from '../../query/visibility.ts';
 import type { ArchivedFile } from '../../store/log/archive-record.ts';
 
@@ -66,7 +67,7 @@ export class ArchivedTimes {
     this.#deps = deps;
   }
 
-  /** Call this before `hasSpans`. Returns null if there is nothing to wait for, and never rejects. */
+  /** Call this before `findGap`. Returns null if there is nothing to wait for, and never rejects. */
   prepare(): Promise<void> | null {
     const { clock, awaitsTakeOver } = this.#deps;
     if (this.#loading !== null || clock.monotonicMs() < this.#retryAtMs) return null;
@@ -79,17 +80,48 @@ export class ArchivedTimes {
     return withTimeout(clock, this.#loading, timeout).catch(() => undefined);
   }
 
-  hasSpans(time: TimeRangeNs, { tenants, hasSelectedTenants }: Visibility): boolean {
+  /** Returns the gap of a read of `time` that covers only the log, or null if the archive has nothing to add. */
+  findGap(time: TimeRangeNs, visibility: Visibility): Gap | null {
+    const { awaitsTakeOver, clock, getBase } = this.#deps;
+    if (this.#pendingFiles === null && awaitsTakeOver()) return archivedGap;
+    // The range that the log covers can begin after the end of `time`.
+    const ranges = this.#listRanges({ fromNs: time.fromNs, toNs: allTime.toNs }, visibility);
+    if (!ranges.some((range) => overlaps(range, time))) return null;
+    // Files mix tenants and services, so their exact times would reveal the activity of the others.
+    const unitMs = visibility.isRestricted ? minuteMs : 1_000;
+    const roundDown = (ns: bigint): number => Math.floor(Number(ns / nsPerMs) / unitMs) * unitMs;
+    const nowNs = toNs(clock.nowMs());
+    // A join across cells reports expiry for any range that starts before the base.
+    let logFromMs = Math.max(Number(time.fromNs / nsPerMs), roundDown(toNs(getBase().timeMs)) + unitMs);
+    for (const range of ranges.toSorted((a, b) => Number(a.fromNs - b.fromNs))) {
+      const logToMs = roundDown(range.fromNs);
+      if (range.fromNs > nowNs && logToMs > logFromMs)
+        return { ...archivedGap, logFromMs, ...(range.fromNs <= time.toNs && { logToMs }) };
+      logFromMs = Math.max(logFromMs, roundDown(range.toNs) + unitMs);
+    }
+    return { ...archivedGap, logFromMs };
+  }
+
+  /** Returns the files that have entries which the log lacks, oldest first. */
+  listFilesBeforeLog(): readonly ArchivedFile[] {
+    const { index } = this.#deps.getBase();
+    return this.#deps.listFiles().filter(({ first }) => first <= index);
+  }
+
+  /** Lists the ranges of start times that overlap `time`, and of which only the archive may have spans. */
+  #listRanges(time: TimeRangeNs, { tenants, hasSelectedTenants }: Visibility): TimeRangeNs[] {
     const { archive, awaitsTakeOver, getBase, listFiles } = this.#deps;
     const base = getBase();
     const baseNs = toNs(base.timeMs);
-    const pendingFiles = awaitsTakeOver() ? this.#pendingFiles : [];
-    if (pendingFiles === null) return true;
-    const unadoptedFiles = [...(archive?.getUnadoptableFiles() ?? []), ...pendingFiles];
-    const isVisible = ({ name }: { readonly name: string }): boolean => !isHeldByOtherTenant(name, tenants);
-    if (unadoptedFiles.some((file) => file.lastMs >= Number(time.fromNs / nsPerMs) && isVisible(file))) return true;
-    return describeFiles(listFiles()).some(({ file, earliestNs, latestNs, outliers }) => {
-      if (file.first > base.index || (latestNs < time.fromNs && !hasSelectedTenants)) return false;
+    const ranges: TimeRangeNs[] = [];
+    const add = ({ name }: { readonly name: string }, range: TimeRangeNs): void => {
+      if (overlaps(range, time) && !isHeldByOtherTenant(name, tenants)) ranges.push(range);
+    };
+    const pendingFiles = (awaitsTakeOver() ? this.#pendingFiles : null) ?? [];
+    for (const file of [...(archive?.getUnadoptableFiles() ?? []), ...pendingFiles])
+      add(file, { fromNs: 0n, toNs: toNs(file.lastMs + 1) - 1n });
+    for (const { file, earliestNs, latestNs, outliers } of describeFiles(listFiles())) {
+      if (file.first > base.index || (latestNs < time.fromNs && !hasSelectedTenants)) continue;
       const lastNs = toNs(file.lastMs);
       // The later entries of a file can still be in the log.
       const expiredToNs = file.last > base.index ? baseNs + (latestNs > lastNs ? latestNs - lastNs : 0n) : latestNs;
@@ -98,9 +130,10 @@ export class ArchivedTimes {
       const usual = hasSelectedTenants
         ? { fromNs: 0n, toNs: usualToNs > baseNs ? usualToNs : baseNs }
         : { fromNs: earliestNs, toNs: usualToNs };
-      const outlierRanges = outliers === null ? [] : (this.#outlierRanges.get(file) ?? [outliers]);
-      return (overlaps(usual, time) || outlierRanges.some((range) => overlaps(range, time))) && isVisible(file);
-    });
+      add(file, usual);
+      if (outliers !== null) for (const range of this.#outlierRanges.get(file) ?? [outliers]) add(file, range);
+    }
+    return ranges;
   }
 
   #listUnreadFiles(): ArchivedFile[] {

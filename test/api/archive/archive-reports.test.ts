@@ -105,7 +105,7 @@ describe.each([
   beforeAll(() => (getTrimIndex() === 0 ? undefined : moveToArchive(getTrimIndex())));
 
   test.each(reports)('$query', async ({ path = 'export/groups', query, rows, headers }) => {
-    const flags = getTrimIndex() === 0 ? ['archive=true', 'archive=false'] : ['archive=true'];
+    const flags = getTrimIndex() === 0 ? ['archive=true', 'archive=false'] : ['archive=true', ''];
     for (const flag of flags)
       expect((await readRows(path, `${query}&${flag}`, headers)).toSorted()).toEqual(rows.toSorted());
   });

@@ -127,8 +127,14 @@ afterAll(() => Promise.all([whole.stop(), expired.stop(), archived.stop(), cells
 const sources = [
   { name: 'the log', getUrl: () => whole.url, draws: 4 },
   { name: 'two cells', getUrl: () => cells.url, draws: 2 },
-  { name: 'the log and the archive', getUrl: () => archived.url, draws: 1, parameters: { archive: 'true' } },
-  { name: 'the log of a node with an archive', getUrl: () => archived.url, draws: 2, gap: '--archive' },
+  { name: 'the log and the archive', getUrl: () => archived.url, draws: 1, parameters: {} },
+  {
+    name: 'the log of a node with an archive',
+    getUrl: () => archived.url,
+    draws: 2,
+    parameters: { archive: 'false' },
+    gap: 'only in the archive',
+  },
   { name: 'a partly expired log', getUrl: () => expired.url, draws: 2, gap: 'expired' },
 ];
 
@@ -144,7 +150,7 @@ const toHundredths = (cell: unknown, format: string): number =>
 
 describe.each(sources)(`from $name (SEED=${testSeed})`, ({ getUrl, draws, parameters: sourceParameters, gap }) => {
   const cases = Array.from({ length: draws }, (_, n) => {
-    const isNarrow = n % 2 === 1 || sourceParameters !== undefined;
+    const isNarrow = n % 2 === 1 || (sourceParameters !== undefined && gap === undefined);
     const fromMs = originMs + (isNarrow ? random.below(dayCount - 12) * dayMs : 0);
     const toMs = fromMs + (isNarrow ? 12 : dayCount) * dayMs;
     const stepMs = random.pick(isNarrow ? [minuteMs, 6 * hourMs] : [hourMs, 10 * minuteMs]);

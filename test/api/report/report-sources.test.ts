@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { text as readText } from 'node:stream/consumers';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { dayMs, hourMs } from '../../../src/common/units.ts';
-import { runCli } from '../../cli/run-quorate.ts';
 import { FederatedCells } from '../../gateway/federation/federated-cells.ts';
 import { restartWithArchiveOnly } from '../../support/archived-node.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
@@ -48,10 +47,10 @@ describe.each(['node', 'gateway'])('on a %s', (target) => {
   const getUrl = (): string => (target === 'node' ? node : cells).url;
 
   test.each(['aggregate', 'groups', 'traces', 'traces/histogram', 'export/spans', 'export/groups'])(
-    '/%s reports exactly the ranges of which the archive has spans',
+    '/%s with archive=false reports exactly the ranges of which the archive has spans',
     async (path) => {
       const readGaps = async (from: number): Promise<string | null> => {
-        const parameters = { from, to: from + hourMs, ...(path === 'groups' && { by: 'service' }) };
+        const parameters = { from, to: from + hourMs, archive: 'false', ...(path === 'groups' && { by: 'service' }) };
         const response = await fetch(buildUrl(getUrl(), path, parameters), {
           headers: { accept: path.startsWith('export') ? 'application/x-ndjson' : '*/*' },
         });
@@ -65,16 +64,26 @@ describe.each(['node', 'gateway'])('on a %s', (target) => {
   );
 
   test.each(['csv', 'otlp', 'xlsx'])(
-    'an export in %s without a start is incomplete, and names --archive',
+    'an export in %s with archive=false is incomplete only if it has a start',
     async (format) => {
-      const { isComplete, warnings, table } = await fetchExport(getUrl(), 'spans', { format });
-      expect([isComplete, warnings[0]]).toEqual([false, expect.stringContaining('--archive')]);
+      const { isComplete, warnings, table } = await fetchExport(getUrl(), 'spans', {
+        format,
+        archive: 'false',
+        from: 'now-1h',
+      });
+      expect([isComplete, warnings[0]]).toEqual([false, expect.stringContaining('only in the archive')]);
+      expect(await fetchExport(getUrl(), 'spans', { format, archive: 'false' })).toMatchObject({ isComplete: true });
       if (format === 'xlsx') expect(table.at(-1)?.[0]).toContain('INCOMPLETE EXPORT');
     },
   );
 
   test('no join, export or search lists a trace whose missing span has expired', async () => {
-    const request = { q: '{service:pay} !{service:ledger}', from: startMs - hourMs, to: laterMs + hourMs };
+    const request = {
+      q: '{service:pay} !{service:ledger}',
+      from: startMs - hourMs,
+      to: laterMs + hourMs,
+      archive: 'false',
+    };
     const expected = target === 'node' ? [] : [deriveTraceId('unbooked')];
     const { groups } = await fetchAggregate(getUrl(), { ...request, by: 'trace' });
     expect(groups.map(({ key }) => key[0])).toEqual(expected);
@@ -82,24 +91,22 @@ describe.each(['node', 'gateway'])('on a %s', (target) => {
     for (const order of ['newest', 'oldest']) {
       const page = await getJson<{ traces: { traceId: string }[] }>(`${getUrl()}/api/v1/traces`, {
         q: request.q,
+        archive: 'false',
         order,
       });
       expect(page.traces.map(({ traceId }) => traceId)).toEqual(expected);
     }
   });
 
-  test("Grafana's plugin gets a row with a span, and a series with the grouping label", async () => {
-    const range = { start: String(Math.floor(startMs / 1_000) - 600), end: String(Math.floor(laterMs / 1_000) + 60) };
-    const { traces } = await getJson<{ traces: object[] }>(
-      `${getUrl()}/tempo/api/search`,
-      { q: '{}', ...range },
-      grafana,
-    );
-    expect(traces[0]).toMatchObject({ spanSets: [{ spans: [{ name: expect.stringContaining('--archive') }] }] });
+  test("Grafana's plugin gets a row with a span, and a series with the grouping label, without a range", async () => {
+    const { traces } = await getJson<{ traces: object[] }>(`${getUrl()}/tempo/api/search`, { q: '{}' }, grafana);
+    expect(traces[0]).toMatchObject({
+      spanSets: [{ spans: [{ name: expect.stringContaining('only in the archive') }] }],
+    });
     const q = '{} | count_over_time() by (resource.service.name)';
     const { series } = await getJson<{ series: object[] }>(
       `${getUrl()}/tempo/api/metrics/query_range`,
-      { q, ...range, step: '60s' },
+      { q, step: '60s' },
       grafana,
     );
     const value = { stringValue: expect.stringContaining('Incomplete') };
@@ -120,13 +127,20 @@ test("Grafana's metric fails if a cell is missing", async () => {
 
 test('over HTTP/1.0, an incomplete export is an error', async () => {
   const socket = connect(node.node.http.port, '127.0.0.1');
-  socket.write('GET /api/v1/export/spans HTTP/1.0\r\n\r\n');
-  expect(await readText(socket)).toMatch(/^HTTP\S+ 410[^]*--archive/);
+  socket.write('GET /api/v1/export/spans?archive=false&from=now-1h HTTP/1.0\r\n\r\n');
+  expect(await readText(socket)).toMatch(/^HTTP\S+ 410[^]*only in the archive/);
 });
 
-test('the CLI fails without --archive', async () => {
-  expect(await runCli(['trace', 'export', '--url', node.url])).toMatchObject({
-    code: 1,
-    stderr: expect.stringContaining('--archive'),
-  });
+test('an error names the range between the archived spans and those of a clock that was ahead', async () => {
+  const response = await fetch(buildUrl(node.url, 'usage', { from: startMs - hourMs, to: startMs + 3 * dayMs }));
+  const { error } = (await response.json()) as { error: { logFromMs: number; logToMs: number } };
+  expect(error.logToMs).toBeGreaterThan(startMs + dayMs);
+  expect((await fetch(buildUrl(node.url, 'usage', { from: error.logFromMs, to: error.logToMs }))).status).toBe(200);
+});
+
+test('a gateway that has not predicted the need for the archive still reads it, or fails', async () => {
+  const range = { q: 'service:ledger', from: startMs - hourMs, to: laterMs };
+  expect(await fetchAggregate(cells.url, range)).toMatchObject({ isComplete: true, total: { spans: 2 } });
+  expect(await (await fetch(buildUrl(cells.url, 'traces', range))).json()).toMatchObject({ isArchiveNext: true });
+  expect((await fetch(buildUrl(cells.url, 'export/spans', range))).status).toBe(400);
 });

@@ -252,21 +252,17 @@ test('reports an unrecognized or unreachable server', async () => {
   );
 });
 
-test.each<[string, unknown, number]>([
-  ['has archived files', { clusterId: 'b', archive: { files: 1 } }, 1],
-  ['has no archive', { clusterId: 'b', archive: null }, 0],
-  ['returns no status', new RawResponse(400, '{"error":{}}'), 1],
-])(
-  'expired traces are a gap only if a cell may have archived them: the second cell %s',
-  async (_, secondStatus, gapCount) => {
-    const handler: Handler = (path, query) => {
-      if (path === '/api/v1/cluster') return query('cell') === 'b' ? secondStatus : { clusterId: 'a', archive: null };
-      if (path === '/api/v1/tenants') return { tenants: ['default'], canSelectAny: false, selected: ['default'] };
-      return path === '/api/v1/traces' ? { traces: [], next: null, gaps: ['expired'] } : undefined;
-    };
-    const url = await serve(handler, { 'quorate-skipped-cells': 'b' });
-    const store = await SourceReader.open(new SourceClient(url, {}, 0));
-    await store.readTraces({ fromMs: nowMs - 1_000, toMs: nowMs }, async () => undefined).next();
-    expect(store.gaps.size).toBe(gapCount);
-  },
-);
+test.each([
+  [['expired', 'expired; archived=true'], 1],
+  [['expired'], 0],
+])('expired traces are a gap only if the source has left them in its archive: %j', async (gaps, gapCount) => {
+  const handler: Handler = (path) => {
+    if (path === '/api/v1/cluster') return { clusterId: 'a' };
+    if (path === '/api/v1/tenants') return { tenants: ['default'], canSelectAny: false, selected: ['default'] };
+    return path === '/api/v1/traces' ? { traces: [], next: null, gaps } : undefined;
+  };
+  const url = await serve(handler);
+  const store = await SourceReader.open(new SourceClient(url, {}, 0));
+  await store.readTraces({ fromMs: nowMs - 1_000, toMs: nowMs }, async () => undefined).next();
+  expect(store.gaps.size).toBe(gapCount);
+});

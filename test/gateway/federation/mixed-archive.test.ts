@@ -31,7 +31,7 @@ function serve(member: FakeMember, { hasCandidate = false } = {}): void {
       return hasArchive && hasCandidate
         ? respondUnavailable(request, response)
         : send(404, { error: { code: 'not-found' } });
-    if (searchParams.has('archive') && !hasArchive)
+    if (searchParams.get('archive') === 'true' && !hasArchive)
       return send(400, { error: { code: 'bad-request', message: 'this node has no archive' } });
     const traces = hasCandidate ? [{ traceId, rankNs: '1000', archived: true }] : [];
     send(200, { traces, searchedTo: null, next: null });

@@ -94,7 +94,9 @@ test.each(conditions.map(([query, matches], number) => ({ number, query, matches
     const traceIds = [...new Set(newestFirst.map(({ traceId }) => traceId))];
     // The largest limit makes each run return to the queue.
     for (const limit of [1, 20, 1_000]) {
-      const search = await countPackReads(searchUnpaged(api.searches, { traces, time, limit, isIdOnly: true }));
+      const search = await countPackReads(
+        searchUnpaged(api.searches, { traces, time, hasStart: true, limit, isIdOnly: true }),
+      );
       expect(search.result.traces.map(({ traceId }) => traceId)).toEqual(traceIds.slice(0, limit));
       expect(search.packReads).toBe(0);
     }

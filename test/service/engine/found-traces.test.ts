@@ -46,7 +46,7 @@ async function launch(sendTrace: (cluster: EngineCluster, trace: number) => Prom
   const searchJaeger = (criteria: Partial<JaegerSearch>, access = everything): Promise<(number | null)[]> => {
     const search = { isV1: true, service: null, operation: null, minDurationNs: null, maxDurationNs: null, tags: [] };
     const reads = node.runningStore.getScopedReadApi(access);
-    const found = findJaegerTraces(reads, { ...search, time: lastHour, limit: 5, ...criteria });
+    const found = findJaegerTraces(reads, { ...search, time: lastHour, hasStart: true, limit: 5, ...criteria });
     return cluster.scheduler.complete(readTraceNumbers(found));
   };
   const searchZipkin = (parameters: Readonly<Record<string, string>>): Promise<(number | null)[]> => {

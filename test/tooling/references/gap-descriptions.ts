@@ -40,7 +40,7 @@ export const readGapDescriptions: ReadGapDescriptions = {
     meaning:
       '[Retention](retention.md) has deleted earlier spans of the trace or, for a search, list or statistic, part of the time range. With the archive, this includes spans that were never archived, and spans that expired under the `--archive-keep` rule of any service or tenant, unless the query selects only traces that are [still kept](retention.md#report-on-archived-traces).',
     remedy:
-      'A retry does not help. If the header also has `expired; archived=true`, the [archive](retention.md#set-up-an-archive) has spans of the range: add `--archive` or `archive=true`. If it has `expired; undecided=true`, a gateway has omitted stored traces from a [negated query](cells.md#joins-across-cells): start the time range later, or query each cell.',
+      'A retry does not help. If the header also has `expired; archived=true`, the read has covered only the log, because of `archive=false` or because the route [never reads the archive](retention.md#read-archived-traces), which has spans of the range. Its parameters `logFromMs` and, if present, `logToMs` give the range that the log covers. If it has `expired; undecided=true`, a gateway has omitted stored traces from a [negated query](cells.md#joins-across-cells): start the time range later, or query each cell.',
   },
   'expiry-unknown': {
     action: 'retry',

@@ -83,11 +83,11 @@ A paginated result is incomplete if any of its pages reports a gap other than \`
 
 ## Partial results in the web UI
 
-Charts and the heatmap hatch the time that was not fully searched. In a partial result, the totals of *Services* and *Exceptions* are lower bounds, and *Explore* shows no changes from an earlier period. The *Map* may lack calls and failures, and an attribute comparison without findings is inconclusive. Both give the size of their sample.
+Charts and the heatmap hatch the time that was not fully searched. The heatmap, *Services*, *Exceptions* and *Agents* read only the log, so they also hatch the time that is only in the archive. In a partial result, the totals of *Services* and *Exceptions* are lower bounds, and *Explore* shows no changes from an earlier period. The *Map* may lack calls and failures, and an attribute comparison without findings is inconclusive. Both give the size of their sample.
 
 ## Incomplete aggregations
 
-An [aggregation](explore.md) never samples. If it has a gap, it returns what it has counted. One that times out covers the newest part of its range, so [give it more time](explore.md#wait-for-a-result) or narrow the range. To include expired spans, add [\`--archive\`](retention.md#report-on-archived-traces).
+An [aggregation](explore.md) never samples. If it has a gap, it returns what it has counted. One that times out covers the newest part of its range, so [give it more time](explore.md#wait-for-a-result) or narrow the range.
 
 In the HTTP response, \`isComplete\` is then false, \`warnings\` gives the reasons, and \`notSearched\` lists the affected time ranges. In those ranges, an empty step is null instead of zero.
 
@@ -105,10 +105,7 @@ An HTTP request without \`timeout\` can miss one \`expired\` gap, in traces that
 
 ## Incomplete exports
 
-A [file of spans or groups](explore.md#export-spans), as written by \`quorate trace export\` or \`quorate trace aggregate --all\`, is incomplete if the export is interrupted or has a gap. Expired spans count as follows:
-
-- If the archive has spans in the range that the log lacks, the export is incomplete unless you add [\`--archive\`](retention.md#report-on-archived-traces).
-- If spans are in neither the log nor the archive, an export with a start time is incomplete. One without a start time has only a warning.
+A [file of spans or groups](explore.md#export-spans), as written by \`quorate trace export\` or \`quorate trace aggregate --all\`, is incomplete if the export is interrupted or has a gap. If spans of the range are in neither the log nor the [archive](retention.md#report-on-archived-traces), or \`archive=false\` has skipped them, an export with a start time is incomplete. One without a start time has only a warning.
 
 | Client | An incomplete export |
 | --- | --- |

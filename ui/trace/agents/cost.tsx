@@ -1,6 +1,6 @@
 /** The cost of the model calls in a set of traces, as reported by the spans or computed by the node from `--prices`. */
 import type { ModelUsage, UsageResponse } from '../../../src/common/api-types.ts';
-import { getJson } from '../../api.ts';
+import { getRangeJson, logOnly } from '../../api.ts';
 import { formatDollars } from '../../format.ts';
 import { useRequest } from '../../shared/use-request.ts';
 
@@ -33,15 +33,17 @@ export async function fetchTracesUsage(
   { traceIds, from, to }: TraceSelection,
   signal: AbortSignal,
 ): Promise<TracesUsage> {
-  const requests: Promise<UsageResponse>[] = [];
+  const requests: Promise<UsageResponse & { readonly hasExpired?: boolean }>[] = [];
   for (let offset = 0; offset < traceIds.length; offset += maxTracesPerQuery) {
     const conditions = traceIds.slice(offset, offset + maxTracesPerQuery).map((id) => `trace:${id}`);
-    requests.push(getJson('/api/v1/usage', { q: conditions.join(' or '), by: 'trace', from, to }, signal));
+    requests.push(
+      getRangeJson('/api/v1/usage', { q: conditions.join(' or '), by: 'trace', from, to, ...logOnly }, signal),
+    );
   }
   const responses = await Promise.all(requests);
   return {
     usage: responses.flatMap(({ usage }) => usage),
-    isPartial: responses.some(({ searchedTo }) => searchedTo !== null),
+    isPartial: responses.some(({ searchedTo, hasExpired }) => searchedTo !== null || hasExpired === true),
   };
 }
 

@@ -83,7 +83,7 @@ export async function resolveLink(
   link: Pick<LinkedSpan, 'traceId' | 'spanId'>,
   signal: AbortSignal,
 ): Promise<LinkedSpan> {
-  const parameters = { q: `trace:${link.traceId}`, from: 0, limit: 1 };
+  const parameters = { q: `trace:${link.traceId}`, limit: 1 };
   const { traces } = await getJson<{ traces: readonly TraceOverview[] }>('/api/v1/traces', parameters, signal);
   const [trace] = traces;
   const root = trace?.root;

@@ -3,7 +3,7 @@
  * differ.
  */
 import { formatUrl } from '../../router.ts';
-import { getErrorMessage, getJson } from '../../api.ts';
+import { getErrorMessage, getJson, logOnly } from '../../api.ts';
 import { pluralize } from '../../format.ts';
 import { useRequest } from '../../shared/use-request.ts';
 import type { AnalyzedTrace } from '../../trace/worker-protocol.ts';
@@ -85,6 +85,7 @@ async function fetchReasons(
   const parameters = {
     ...getSurroundingHourParameters(getRootOperation(trace, path.root)),
     [isFailureComparison ? 'failed' : 'slow']: 'true',
+    ...logOnly,
   };
   const response = await fetchUntilConclusive(() =>
     getJson<Differences>('/api/v1/traces/differences', parameters, signal),

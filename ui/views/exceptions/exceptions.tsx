@@ -73,7 +73,7 @@ export function ExceptionsView() {
       </a>
     );
   return (
-    <div class="page">
+    <div style={value?.hatchStyle ?? {}} class="page">
       <PageHeader
         breadcrumb={<a href={buildServicesLink()}>Services</a>}
         title={value === null ? 'Exceptions' : <Headline report={value} service={value.service} />}

@@ -1,13 +1,15 @@
 /** Counts the exceptions recorded on spans, by service and type, with one aggregation if possible. */
 import { type AggregateGroup, type AggregateResponse, getStepStartMs } from '../../../src/common/aggregate-response.ts';
-import { ApiError, buildRequestPath } from '../../api.ts';
+import { ApiError, buildRequestPath, logOnly } from '../../api.ts';
 import { type MarkedBody, type QueryControl, runLongQuery } from '../../long-query.ts';
 import { formatAttributeCondition, formatQueryValue } from '../../search-box/query-syntax.ts';
 import type { ViewPeriod } from '../../shared/period.ts';
+import { getExpiredToMs, getHatchStyle } from '../../shared/expired-time.ts';
 
 /** Grouped by service and type, and optionally by message. */
 export type ExceptionCounts = MarkedBody<
   Pick<AggregateResponse, 'fromMs' | 'stepMs' | 'isComplete'> & {
+    readonly notSearched?: AggregateResponse['notSearched'];
     readonly groups: readonly Pick<AggregateGroup, 'key' | 'spans' | 'series'>[];
     readonly total: Pick<AggregateResponse['total'], 'spans'>;
     readonly groupCount: number;
@@ -37,6 +39,8 @@ export interface ExceptionReport {
   readonly isPartial: boolean;
   /** Whether each group lists all of its messages. */
   readonly hasAllMessages: boolean;
+  /** Hatches the time that the log lacks. Absent if it lacks none. */
+  readonly hatchStyle?: Record<string, string>;
   /** For example, `in the last hour`. */
   readonly periodLabel: string;
 }
@@ -65,6 +69,7 @@ export async function fetchExceptions(
     ...period.getParameters(),
     step: `${stepMs / 1_000}s`,
     limit: maxGroups,
+    ...logOnly,
   };
   const count = async (keys: readonly string[], onCounts?: (counts: ExceptionCounts) => void) => {
     const path = [buildRequestPath('/api/v1/aggregate', parameters), ...keys].join('&by=');
@@ -118,7 +123,10 @@ function summarizeExceptions(
       lastMs: getStepStartMs(totals, counts.findLastIndex((count) => count > 0) + 1),
     };
   });
+  const expiredToMs = getExpiredToMs({ notSearched: totals.notSearched ?? [] });
+  const steps = { fromMs: totals.fromMs, stepMs: totals.stepMs ?? 0, expiredToMs };
   return {
+    ...(expiredToMs > 0 && { hatchStyle: getHatchStyle(steps, groups[0]?.counts.length ?? 1) }),
     groups: groups.toSorted((a, b) => b.total - a.total),
     spanCount: totals.total.spans,
     stepMs: totals.stepMs ?? 0,

@@ -21,6 +21,8 @@ export interface ExploreQuery {
   readonly compare: 'previous' | 'week' | null;
   /** Set to estimate distinct counts, which needs less memory. */
   readonly estimate?: 'true';
+  /** By default, the node reads the archive if the time range needs it. */
+  readonly archive?: string;
 }
 
 export const exploreDefaults = { measure: 'count', chart: 'line', limit: '10', step: 'auto', compare: 'none' } as const;
@@ -53,6 +55,7 @@ export function parseExploreQuery({ parameters }: UiLocation): ExploreQuery {
     heatmap: chart === 'heatmap' ? (heatmap ?? findNumericOperand(measures)) : null,
     compare: compare === 'previous' || compare === 'week' ? compare : null,
     ...(parameters['estimate'] === 'true' && { estimate: 'true' }),
+    ...(parameters['archive'] !== undefined && { archive: parameters['archive'] }),
   };
 }
 

@@ -41,7 +41,7 @@ async function fetchAggregate(
   control: QueryControl,
   onPartial?: (response: AggregateResponse) => void,
 ): Promise<AggregateResponse> {
-  const { q, over, upTo, sort, order, limit, step, heatmap, estimate } = query;
+  const { q, over, upTo, sort, order, limit, step, heatmap, estimate, archive } = query;
   const parameters = {
     q,
     over,
@@ -52,6 +52,7 @@ async function fetchAggregate(
     step,
     heatmap,
     estimate,
+    archive,
     timeZone: getZoneName(),
     ...overrides,
   };

@@ -14,7 +14,7 @@ export function downloadResult(
   format: TableFormat = 'csv',
 ): Promise<void> {
   const { query, range } = result;
-  const { q, over, upTo, sort, order, estimate } = query;
+  const { q, over, upTo, sort, order, estimate, archive } = query;
   const time = {
     ...toTimeParameters(range),
     timeZone: getZoneName(),
@@ -27,6 +27,7 @@ export function downloadResult(
     sort,
     order,
     estimate,
+    archive,
     ...time,
     format: format === 'csv' ? null : format,
   });

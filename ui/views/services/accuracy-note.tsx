@@ -13,7 +13,7 @@ export function AccuracyNote({ rates }: { readonly rates: TrimmedRates }) {
     typeof accuracy === 'object' && 'atMost' in accuracy
       ? `Some exports were resent, so the number of distinct spans is between ${formatCount(accuracy.atLeast)} and ${formatCount(accuracy.atMost)}.`
       : null,
-    rates.hasExpired === true ? 'Older spans in this time range have expired.' : null,
+    rates.hasExpired === true ? 'Older spans in this time range have expired from the log.' : null,
     isTruncated === true ? 'Some rows are omitted, because their names are too long or too numerous.' : null,
   ].filter((note) => note !== null);
   if (series.length === 0 || notes.length === 0) return null;

@@ -4,6 +4,7 @@ import { getLongJson, type QueryControl } from '../../long-query.ts';
 import { toNs } from '../../format.ts';
 import { type CallRates, findFirstActiveStep } from './rates.ts';
 import { minuteMs } from '../../../src/common/units.ts';
+import { addExpiredTime } from '../../shared/expired-time.ts';
 
 /**
  * Fetches call rates. If the first half of the period is empty, as on a new cluster, fetches the non-empty part again
@@ -15,11 +16,18 @@ export async function fetchRates(
   control: QueryControl,
   onPartial?: (rates: CallRates) => void,
 ): Promise<CallRates & { readonly parameters: QueryParameters }> {
-  const rates = await getLongJson<CallRates>(path, parameters, control, onPartial);
+  const rates = await addExpiredTime(
+    await getLongJson<CallRates>(path, parameters, control, onPartial),
+    parameters,
+    control.signal,
+  );
   const { fromMs, stepMs, series } = rates;
   const firstStep = findFirstActiveStep(rates);
   const stepCount = series[0]?.calls.length ?? 0;
-  if (firstStep === null || firstStep < stepCount / 2 || stepMs === minuteMs) return { ...rates, parameters };
+  // Expired time is not empty, and stays in the chart, which hatches it.
+  const isHatched = (rates.expiredToMs ?? 0) > fromMs;
+  if (isHatched || firstStep === null || firstStep < stepCount / 2 || stepMs === minuteMs)
+    return { ...rates, parameters };
   const narrowed = { ...parameters, from: toNs(fromMs + firstStep * stepMs) };
   return {
     ...(await getLongJson<CallRates>(path, narrowed, control)),

@@ -45,7 +45,7 @@ const latencyLegend = [
 export function RateCharts({ series, rates, marks, cursor, callFilter }: RateChartsProps) {
   const { fromMs, stepMs } = rates;
   const { zone } = settings.value;
-  const countedFromMs = rates.summarisedFrom ?? fromMs;
+  const countedFromMs = Math.max(rates.summarisedFrom ?? fromMs, rates.expiredToMs ?? 0);
   const isCounted = (step: number): boolean => fromMs + step * stepMs >= countedFromMs;
   const stepCount = series.calls.length;
   const callRates = toRatesPerSecond(series.calls, rates);

@@ -15,6 +15,7 @@ import {
   type TrimmedRates,
 } from './rates.ts';
 import { SortHeader, type SortProps } from './sort-header.tsx';
+import { getHatchStyle } from '../../shared/expired-time.ts';
 
 /** The table header. Clicking a column sorts by it. */
 export function RateTableHead({ nameLabel, ...sortProps }: SortProps<SeriesOrder> & { readonly nameLabel: string }) {
@@ -72,7 +73,7 @@ function renderCells(summary: SeriesSummary, rates: TrimmedRates, failedHref: st
       <td class="number" title={pluralize(total, 'call')}>
         {total === 0 ? <span class="quiet">0</span> : formatRate(summary.perSecond)}
       </td>
-      <td class="trend">
+      <td class="trend" style={getHatchStyle(rates, callRates.length)}>
         <Sparkline values={callRates} errors={toRatesPerSecond(summary.errors, rates)} />
       </td>
       <ErrorRateCell
@@ -83,7 +84,7 @@ function renderCells(summary: SeriesSummary, rates: TrimmedRates, failedHref: st
       />
       <td class="number median">{p50Ns === null ? null : formatDuration(p50Ns)}</td>
       <td class="number p95">{p95Ns === null ? null : formatDuration(p95Ns)}</td>
-      <td class="trend">
+      <td class="trend" style={getHatchStyle(rates, callRates.length)}>
         <Sparkline
           values={summary.fineDurations.slice(0, callRates.length).map((step) => step && computeQuantileNs(step, 0.95))}
         />

@@ -10,6 +10,8 @@ export interface CallRates extends Omit<ApiResponse<'listServices'>, 'series'> {
   readonly series: readonly RateSeries[];
   /** From the response headers: whether part of the period is no longer stored. */
   readonly hasExpired?: boolean;
+  /** The log lacks the spans before this time. */
+  readonly expiredToMs?: number;
   /** Set on an intermediate result of a long query. */
   readonly isPart?: true;
 }
@@ -74,7 +76,9 @@ export function trimRates(rates: CallRates, nowMs: number, period?: ViewPeriod):
   const firstActiveStep = findFirstActiveStep(rates);
   // Steps that have not been counted stay in the chart, which hatches them.
   const startStep =
-    rates.summarisedFrom != null ? 0 : Math.max(0, Math.min(firstActiveStep ?? endStep, endStep - minSteps));
+    rates.summarisedFrom != null || (rates.expiredToMs ?? 0) > fromMs
+      ? 0
+      : Math.max(0, Math.min(firstActiveStep ?? endStep, endStep - minSteps));
   const trim = <Value>(values: readonly Value[]): readonly Value[] => values.slice(startStep, endStep);
   return {
     ...rates,

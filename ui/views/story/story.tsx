@@ -2,8 +2,8 @@
 import './story.css';
 import { useState } from 'preact/hooks';
 import type { TurnsResponse } from '../../../src/otlp/agents/turn.ts';
-import { navigate, currentLocation, formatUrl, type UiLocation } from '../../router.ts';
-import { getJson } from '../../api.ts';
+import { navigate, replaceParameters, currentLocation, formatUrl, type UiLocation } from '../../router.ts';
+import { getJson, logOnly } from '../../api.ts';
 import { useSearchBox } from '../../search-box/search-box.tsx';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { EmptyState, PageHeader } from '../../shared/layout.tsx';
@@ -14,6 +14,9 @@ import { summarizeStory, getTimeRange, isTurn, sumStoryTokens } from './turn-sum
 import { buildTraceLink, TurnRow } from './turn-row.tsx';
 import { useRowNavigation } from '../../shared/use-row-navigation.ts';
 import { GapsLink } from '../../shared/manual-link.tsx';
+import { parseGapFields } from '../../../src/common/gap-encoding.ts';
+import { isArchivedGap } from '../../../src/common/gaps.ts';
+import { parseLastCondition } from '../traces/search-period.ts';
 
 const searchParameterNames = ['q', 'from', 'to', 'over', 'upTo', 'archive'];
 
@@ -44,8 +47,9 @@ export function StoryView() {
 }
 
 function Story({ parameters }: Pick<UiLocation, 'parameters'>) {
-  // Only the trace list can search the archive, because archive searches return the newest traces first.
-  const { archive, ...search } = parameters;
+  // Without a start, the oldest traces could be anywhere in the archive, so it is searched only on request.
+  const hasStart = 'from' in parameters || parseLastCondition(parameters['q'] ?? '') !== null;
+  const search = hasStart ? parameters : { ...logOnly, ...parameters };
   /** The earlier pages, merged into one response. Null while the first page is requested. */
   const [earlierPages, setEarlierPages] = useState<TurnsResponse | null>(null);
   const { value, error, isLoading, retry } = useRequest(
@@ -101,10 +105,13 @@ function Story({ parameters }: Pick<UiLocation, 'parameters'>) {
           <GapsLink />
         </p>
       ) : null}
-      {value?.expired === true ? (
-        <p class={archive === 'true' ? 'notice warn' : 'quiet'}>
-          Stories omit expired traces. If they were archived, you can search for them in the trace list.
+      {value !== null && parseGapFields(value).some(isArchivedGap) ? (
+        <p class="notice warn">
+          The archive may have older traces.{' '}
+          <button onClick={() => replaceParameters({ archive: 'true' })}>Search the archive</button>
         </p>
+      ) : value?.expired === true ? (
+        <p class="quiet">Older traces have expired.</p>
       ) : null}
       {traces.some(({ isPartial }) => isPartial) ? (
         <p class="notice warn">

@@ -1,22 +1,21 @@
 /** A button that continues the search in the archive, with an estimate of how much data that would read. */
 import type { ArchiveScanEstimate } from '../../../src/common/api-types.ts';
-import { replaceParameters } from '../../router.ts';
 import { getJson } from '../../api.ts';
 import { formatBytes, pluralize } from '../../format.ts';
 import { useRequest } from '../../shared/use-request.ts';
-import { buildSearchParameters, type SearchCriteria } from './search.ts';
+import { buildSearchParameters, loadNextPage, type SearchCriteria } from './search.ts';
 
 export function ArchiveSearchButton({ criteria }: { readonly criteria: SearchCriteria }) {
   const { q, from, to } = buildSearchParameters(criteria);
   const { value: estimate } = useRequest(JSON.stringify([q, from, to]), (signal) =>
     getJson<ArchiveScanEstimate>('/api/v1/traces/archived', { q, from, to }, signal),
   );
-  const button = <button onClick={() => replaceParameters({ archive: 'true' })}>Search the archive</button>;
-  if (estimate?.sizeHidden === true) return button;
-  if (estimate === null || estimate.files === 0) return null;
   return (
     <>
-      {button} This reads at most {formatBytes(estimate.bytes)} in {pluralize(estimate.files, 'file')}.
+      <button onClick={loadNextPage}>Search the archive</button>
+      {estimate === null || estimate.files === 0
+        ? null
+        : ` This reads at most ${formatBytes(estimate.bytes)} in ${pluralize(estimate.files, 'file')}.`}
     </>
   );
 }

@@ -19,6 +19,6 @@ export function getChartCoverage(
     return { completeFromMs: null, note: hasExpired === true ? 'Part of this time range has expired.' : '' };
   const subject =
     completeFromMs === endMs ? 'This time range' : `The hatched time before ${formatClock(completeFromMs, zone)}`;
-  const reason = expiredToMs >= completeFromMs ? ', because spans have expired' : '';
+  const reason = expiredToMs >= completeFromMs ? ', because spans have expired from the log' : '';
   return { completeFromMs, note: `${subject} was not fully searched${reason}.` };
 }

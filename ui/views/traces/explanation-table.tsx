@@ -3,7 +3,7 @@ import './explanation.css';
 import type { GroupsResponse } from '../../../src/common/api-types.ts';
 import { hasGap, splitRecordsMessage } from '../../../src/common/gaps.ts';
 import { replaceParameters, navigate } from '../../router.ts';
-import { buildRequestPath, getJson } from '../../api.ts';
+import { buildRequestPath, getJson, logOnly } from '../../api.ts';
 import { runLongQuery } from '../../long-query.ts';
 import { capitalize } from '../../format.ts';
 import { Card } from '../../shared/layout.tsx';
@@ -43,6 +43,7 @@ export function ExplanationTable(props: Explanation & { readonly criteria: Searc
             to,
             over,
             upTo,
+            ...logOnly,
           });
           const { body, gaps } = await runLongQuery<GroupsResponse>(path, control);
           return { ...body, hasSplitRecords: hasGap(gaps, 'split-records') };

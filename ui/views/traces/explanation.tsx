@@ -3,7 +3,7 @@
  * group and rare in other traces.
  */
 import { replaceParameters, currentLocation } from '../../router.ts';
-import { getRangeJson, type QueryParameters } from '../../api.ts';
+import { getRangeJson, type QueryParameters, logOnly } from '../../api.ts';
 import type { DurationRange } from '../../charts/heatmap-grid.ts';
 import { capitalize, formatCount } from '../../format.ts';
 import { useShortcuts } from '../../shortcuts.ts';
@@ -59,7 +59,7 @@ export function useExplanation(
 ): RequestState<Explanation> {
   const group = groups.find(({ id }) => id === getOpenGroupId()) ?? groups[0];
   useShortcuts(group === undefined ? {} : { why: () => toggleExplanation(group) });
-  const parameters = { q: ensureSpanCondition(q), from, to, ...group?.parameters };
+  const parameters = { q: ensureSpanCondition(q), from, to, ...group?.parameters, ...logOnly };
   const { value: comparison, ...request } = useRequest(
     group === undefined ? null : JSON.stringify(parameters),
     (signal) =>

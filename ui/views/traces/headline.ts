@@ -74,7 +74,7 @@ export function buildTraceHeadline(input: HeadlineInput): string {
     // Without a time range, the list reaches further back than the chart.
     return search.traces.length === 0 ? 'No traces' : describeOlderTraces(criteria);
   }
-  const isExact = listCounts.isComplete && (criteria.includesArchive === true || !hasExpiredTime(input));
+  const isExact = listCounts.isComplete && (search.trailer?.includesArchive === true || !hasExpiredTime(input));
   const qualifier = isExact ? '' : search.trailer === null && !hasFailed ? 'So far, ' : 'At least ';
   const errorClause = isExact ? `, ${describeFailedCount(listCounts.failedCount, listCounts.count)} with errors` : '';
   const lowerBound = Math.max(

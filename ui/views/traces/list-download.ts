@@ -21,11 +21,11 @@ const spanColumns = ['start', 'service', 'operation', 'duration_ms', 'failed', '
 type FileFormat = 'csv' | 'json';
 
 export function downloadList(criteria: SearchCriteria, format: FileFormat | 'otlp' | 'xlsx'): Promise<void> {
-  const { isSpanList = false, includesArchive = false } = criteria;
+  const { isSpanList = false, archive } = criteria;
   const isExport = format === 'otlp' || format === 'xlsx';
   const name = `${isSpanList || isExport ? 'spans' : 'traces'} ${new Date().toISOString().slice(0, 19)}`;
   // The export route is much faster than a search, but not every query and gateway allows it to read the archive.
-  if (isExport || (format === 'csv' && isSpanList && !includesArchive))
+  if (isExport || (format === 'csv' && isSpanList && archive !== 'true'))
     return download(name, exportFileTypes[format].extension, (control) =>
       fetchExport(buildExportPath(criteria, format), control),
     );

@@ -1,6 +1,6 @@
 /** The footer of the list, which states how complete the results are. */
 import { parseGapFields } from '../../../src/common/gap-encoding.ts';
-import { hasGap, isUndecidedGap, undecidedTracesMessage } from '../../../src/common/gaps.ts';
+import { hasGap, isArchivedGap, isUndecidedGap, undecidedTracesMessage } from '../../../src/common/gaps.ts';
 import { pluralize, formatCount, formatTime, toMs, type TimeZone } from '../../format.ts';
 import { isCappedList, type SearchState } from './search.ts';
 import { countTruncatedTraces } from './span-list.ts';
@@ -19,6 +19,7 @@ export function describeSearchCoverage(
     sentences.push(
       `Showing the ${formatCount(rowCount)} ${order} ${isSpanList ? 'spans' : 'traces'}${trailer.truncated ? ' found before the search timed out' : ''}.`,
     );
+  else if (trailer.isArchiveNext === true) sentences.push('The archive may have older matches.');
   else if (trailer.searchedTo !== null && trailer.next !== null)
     sentences.push(`Searched back to ${formatTime(toMs(trailer.searchedTo), zone, { date: true, fraction: false })}.`);
   else if (trailer.truncated && trailer.next === null)
@@ -30,6 +31,7 @@ export function describeSearchCoverage(
   }
   const gaps = parseGapFields(trailer);
   if (hasGap(gaps, 'lost')) sentences.push('An archive file of this period was lost.');
+  else if (gaps.some(isArchivedGap)) sentences.push('The archive was not searched.');
   else if (hasGap(gaps, 'expired') && skippedFileNames.length === 0) sentences.push('Older traces have expired.');
   if (gaps.some(isUndecidedGap)) sentences.push(undecidedTracesMessage);
   if (skippedFileNames.length > 0)

@@ -40,9 +40,7 @@ export function ListTools({ criteria }: { readonly criteria: SearchCriteria }) {
         <MenuItem onSelect={() => void downloadList(criteria, 'csv')}>Download as CSV</MenuItem>
         <MenuItem onSelect={() => void downloadList(criteria, 'json')}>Download as JSON</MenuItem>
         <MenuItem onSelect={() => void downloadList(criteria, 'xlsx')}>Download matching spans for Excel</MenuItem>
-        {criteria.includesArchive === true ? null : (
-          <MenuItem onSelect={() => void downloadList(criteria, 'otlp')}>Download matching spans as OTLP</MenuItem>
-        )}
+        <MenuItem onSelect={() => void downloadList(criteria, 'otlp')}>Download matching spans as OTLP</MenuItem>
       </Menu>
       <DownloadStatus />
       {isRuleDialogOpen ? (
@@ -54,8 +52,7 @@ export function ListTools({ criteria }: { readonly criteria: SearchCriteria }) {
 
 /** Omits null bounds, so that the story view applies its own default. */
 export function buildStoryLink(criteria: Pick<SearchCriteria, 'q'> & Partial<SearchCriteria>): string {
-  const { q, from = null, to = null, over = null, upTo = null } = criteria;
-  const archive = criteria.includesArchive === true ? 'true' : null;
+  const { q, from = null, to = null, over = null, upTo = null, archive = null } = criteria;
   return formatUrl(withParameters({ path: '/ui/story', parameters: { q } }, { from, to, over, upTo, archive }));
 }
 

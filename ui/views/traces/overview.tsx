@@ -21,7 +21,7 @@ import { showToast } from '../../shell/clipboard.ts';
 import { buildTraceHeadline, type TraceCount } from './headline.ts';
 import { isRootOnlyQuery, parseLastCondition, getListPeriod, setLastCondition } from './search-period.ts';
 import type { RankedTrace } from '../../../src/common/api-types.ts';
-import { getErrorMessage, getJson } from '../../api.ts';
+import { getErrorMessage, getJson, logOnly } from '../../api.ts';
 import { getCountQuery, type SearchState, type SearchCriteria } from './search.ts';
 import { buildSpanLink } from './span-list.ts';
 import { extractSingleService } from './query-service.ts';
@@ -286,6 +286,7 @@ async function findNewestTraceLink(criteria: SearchCriteria, area: HeatmapArea):
     upTo,
     limit: 1,
     matching: 1,
+    ...logOnly,
   };
   const { traces } = await getJson<{ traces: readonly RankedTrace[] }>('/api/v1/traces', parameters);
   const [trace] = traces;

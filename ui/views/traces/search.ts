@@ -37,8 +37,8 @@ export interface SearchCriteria {
   readonly columns: string;
   /** Whether to list the matching spans instead of their traces. */
   readonly isSpanList?: boolean;
-  /** Whether to search the archive as well. */
-  readonly includesArchive?: boolean;
+  /** The parameter `archive`. By default, the node searches the archive if the time range needs it. */
+  readonly archive?: string;
 }
 
 /** Returns the query whose spans are counted. A trace list without span conditions counts root spans. */
@@ -123,7 +123,7 @@ export function ensureSearch(criteria: SearchCriteria): void {
   const existingSearch = currentSearch.peek();
   const isFresh =
     existingSearch !== null &&
-    (criteria.includesArchive === true || Date.now() - existingSearch.requestedAtMs < maxResultAgeMs);
+    (existingSearch.trailer?.includesArchive === true || Date.now() - existingSearch.requestedAtMs < maxResultAgeMs);
   if (isFresh && isSameCriteria(existingSearch.criteria, criteria) && existingSearch.error === null) return;
   startSearch(criteria);
 }
@@ -153,6 +153,8 @@ export function loadNextPage(): void {
   const { next: cursor = null, truncated = false } = existingSearch?.trailer ?? {};
   if (existingSearch?.isLoading === false && cursor !== null) void fetchPage({ cursor, isLong: truncated });
 }
+
+export const isLoadingLaterPage = (): boolean => lastPage.cursor !== null;
 
 /** Keeps the earlier pages, from which the search can be continued again. */
 export function cancelLongPage(): void {
@@ -211,6 +213,8 @@ async function fetchPage(page: PageRequest, isRetry = false): Promise<void> {
         trailer = line as PageTrailer;
         break;
       }
+      // A trace that moves to the archive between two pages can be on both.
+      if (cursor !== null && traces.some(({ traceId }) => traceId === line.traceId)) continue;
       traces = [...traces, line];
       // Throttle rendering. During a refresh, wait for the whole page, so that the list does not shrink first.
       if (isRefresh || performance.now() - lastRenderMs < 30) continue;
@@ -231,7 +235,7 @@ async function fetchPage(page: PageRequest, isRetry = false): Promise<void> {
       ...(hasNewResults && !isLong ? requestTimes : {}),
     });
     // A search of the archive is expensive, so the user decides whether it continues.
-    const mustContinue = trailer.truncated && !isLong && existingSearch.criteria.includesArchive !== true;
+    const mustContinue = trailer.truncated && !isLong && trailer.includesArchive !== true;
     if (mustContinue && !abortSignal.aborted) void fetchPage({ cursor: trailer.next, isLong: true });
   } catch (error) {
     update({ error, isLoading: false, traces: existingSearch.traces.length === 0 ? traces : existingSearch.traces });
@@ -239,13 +243,12 @@ async function fetchPage(page: PageRequest, isRetry = false): Promise<void> {
 }
 
 export function buildSearchParameters(criteria: SearchCriteria): QueryParameters {
-  const { q, from, to, over, upTo, order, columns, isSpanList = false, includesArchive = false } = criteria;
+  const { q, from, to, over, upTo, order, columns, isSpanList = false, archive = null } = criteria;
   // An empty query lists all traces, even those without a root span. Filtering or sorting by duration requires a `root`
   // condition.
   const query = over === null && upTo === null && order !== 'longest' ? q : getCountQuery(criteria);
   const queryAndPeriod = { q: query, from, to };
   const matchingSpanLimit = isSpanList ? maxMatchingSpans : null;
-  const archive = includesArchive ? 'true' : null;
   const options = { over, upTo, limit: pageSize, columns: columns || null, matching: matchingSpanLimit, archive };
   if (order === 'newest') return { ...getListPeriod(queryAndPeriod), ...options };
   // Other orders use the chart's period, rather than scanning all stored data.

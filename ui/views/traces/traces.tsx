@@ -38,6 +38,7 @@ import {
   sortTraces,
   retrySearch,
   type SearchState,
+  isLoadingLaterPage,
   loadNextPage,
   startSearch,
   type SearchCriteria,
@@ -86,8 +87,7 @@ function getCriteriaFromUrl(): SearchCriteria {
     columns: columns ?? settings.value.columns,
     isSpanList: as === 'spans',
   };
-  const includesArchive = archive === 'true' && displayOptions.order === 'newest';
-  return { q, from, to, over, upTo, ...displayOptions, ...(includesArchive ? { includesArchive } : {}) };
+  return { q, from, to, over, upTo, ...displayOptions, ...(archive === undefined ? {} : { archive }) };
 }
 
 /** A trace, or one of its spans. */
@@ -133,7 +133,8 @@ export function TracesView() {
   const currentRow = rows[selectedRow];
   const listRef = useRef<HTMLOListElement>(null);
   const select = (row: number): void => {
-    if (row >= rows.length) loadNextPage();
+    // The archive is searched only on request.
+    if (row >= rows.length && search?.trailer?.isArchiveNext !== true) loadNextPage();
     selectedListRow.value = Math.min(Math.max(row, 0), rows.length - 1);
     listRef.current?.children[selectedListRow.value]?.scrollIntoView({ block: 'nearest' });
   };
@@ -268,7 +269,9 @@ function ListFooter({ search, rowCount }: { readonly search: SearchState | null;
   if (search === null) return null;
   const { trailer, traces, isLoading, criteria, progress = null } = search;
   if (progress !== null) return <QueryProgress queries={[{ progress, cancel: cancelLongPage, retry: loadNextPage }]} />;
-  if (trailer === null || (isLoading && (traces.length > 0 || trailer.truncated)))
+  const isArchiveNext = trailer?.isArchiveNext === true;
+  // Polling repeats the first page, and must not hide the footer.
+  if (trailer === null || (isLoading && (traces.length > 0 || trailer.truncated || isLoadingLaterPage())))
     return <p class="quiet appears">Searching…</p>;
   return (
     <p class={traces.length === 0 ? 'quiet no-results' : 'quiet'}>
@@ -276,11 +279,12 @@ function ListFooter({ search, rowCount }: { readonly search: SearchState | null;
         {describeSearchCoverage(search, rowCount, settings.value.zone)}
         {hasExpiredGap(trailer) ? <GapsLink /> : null}
       </span>{' '}
-      {trailer.next === null ? null : <button onClick={loadNextPage}>Load more</button>}{' '}
-      {hasExpiredGap(trailer) && criteria.includesArchive !== true && criteria.order === 'newest' ? (
+      {isArchiveNext ? (
         <ArchiveSearchButton criteria={criteria} />
-      ) : null}{' '}
-      {traces.length === 0 && trailer.next === null ? (
+      ) : trailer.next === null ? null : (
+        <button onClick={loadNextPage}>Load more</button>
+      )}{' '}
+      {traces.length === 0 && (trailer.next === null || isArchiveNext) ? (
         <>
           <DidYouMean query={search.criteria.q} />{' '}
           <button onClick={focusSearchBox}>

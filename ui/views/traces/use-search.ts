@@ -42,8 +42,8 @@ export function getSearchPollMs({
   error,
   elapsedMs,
 }: SearchState): number | null {
-  const isEmpty = traces.length === 0 && trailer !== null && trailer.next === null;
-  return isEmpty && !isLoading && error === null && criteria.to === null && criteria.includesArchive !== true
+  const isEmpty = traces.length === 0 && trailer !== null && (trailer.next === null || trailer.isArchiveNext === true);
+  return isEmpty && !isLoading && error === null && criteria.to === null && trailer.includesArchive !== true
     ? getRetryDelayMs(elapsedMs)
     : null;
 }

@@ -1,12 +1,13 @@
 /** Counts the traces of a search, if neither its list nor its histogram gives their number. */
 import type { AggregateResponse } from '../../../src/common/aggregate-response.ts';
-import { getJson } from '../../api.ts';
+import { getJson, logOnly } from '../../api.ts';
 import type { TraceHistogram } from '../../charts/heatmap-grid.ts';
 import { getLongJson } from '../../long-query.ts';
 import { type LongQueryState, useLongQuery } from '../../shared/use-long-query.ts';
 import { countListedTraces, type TraceCount } from './headline.ts';
 import { getChartPeriod, isRootOnlyQuery } from './search-period.ts';
 import { hasExpiredGap, getCountQuery, type SearchCriteria, type SearchState } from './search.ts';
+import { getExpiredToMs } from '../../shared/expired-time.ts';
 
 function needsCount(criteria: SearchCriteria, histogram: TraceHistogram | null, search: SearchState | null): boolean {
   if (histogram === null || search?.trailer == null) return false;
@@ -29,6 +30,7 @@ export function useTraceCount(
     over,
     upTo,
     measure: isCounting ? 'traces' : 'count',
+    ...logOnly,
   };
   const key = isCounting || needsExpiry ? JSON.stringify([parameters, search?.requestedAtMs]) : null;
   return useLongQuery(key, async (control) => {
@@ -40,7 +42,7 @@ export function useTraceCount(
       count: isCounting ? Number(total.values[0]) : 0,
       isComplete,
       isApproximate: measures[0]?.isApproximate === true,
-      expiredToMs: Math.max(0, ...notSearched.filter(({ reason }) => reason === 'expired').map(({ toMs }) => toMs)),
+      expiredToMs: getExpiredToMs({ notSearched }),
     };
   });
 }

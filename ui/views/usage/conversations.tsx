@@ -2,9 +2,7 @@
 import './conversations.css';
 import { useSignal } from '@preact/signals';
 import { useRef, useState } from 'preact/hooks';
-import type { UsageResponse } from '../../../src/common/api-types.ts';
 import { replaceParameters, navigate, currentLocation } from '../../router.ts';
-import { getLongJson } from '../../long-query.ts';
 import type { ChartCursor } from '../../charts/time-chart.tsx';
 import { formatCompact, formatClock, formatCount, formatDollars, toMs } from '../../format.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
@@ -31,6 +29,7 @@ import { buildUsageRows } from './usage-rows.ts';
 import { UsageCharts } from './usage-charts.tsx';
 import { UsageNotes } from './usage-summary.tsx';
 import { useRowNavigation } from '../../shared/use-row-navigation.ts';
+import { fetchUsage } from './fetch-usage.ts';
 
 export function ConversationsView() {
   const { q = '', failed, sort } = currentLocation.value.parameters;
@@ -51,7 +50,7 @@ function ConversationList({ q, isFailed, isSortedByCost }: ConversationListProps
   const period = getPeriod(currentLocation.value);
   const isFiltered = q !== '' || isFailed;
   const usageRequest = useLongQuery('', (control) =>
-    getLongJson<UsageResponse>('/api/v1/usage', { by: 'conversation', ...period.getParameters() }, control),
+    fetchUsage({ by: 'conversation', ...period.getParameters() }, control),
   );
   const usageRows = buildUsageRows(usageRequest.value?.usage ?? []);
   const [previousPage, setPreviousPage] = useState<LoadedConversations | null>(null);

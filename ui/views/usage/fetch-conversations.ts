@@ -4,7 +4,7 @@
  * the conversation was found.
  */
 import type { RankedTrace } from '../../../src/common/api-types.ts';
-import { streamJsonLines, type QueryParameters } from '../../api.ts';
+import { streamJsonLines, type QueryParameters, logOnly } from '../../api.ts';
 import { formatConversationCondition } from '../../trace/agents/story-link.ts';
 import { isTraceLine } from '../traces/search.ts';
 import { buildAgentsQuery } from './conversation-rows.ts';
@@ -35,7 +35,7 @@ const maxPagesPerQuery = 10;
 export const createTraceSearch =
   (period: QueryParameters, signal: AbortSignal): TraceSearch =>
   async (q, cursor, onPartial) => {
-    const parameters = { q, ...period, turns: 'true', limit: pageSize, after: cursor };
+    const parameters = { q, ...period, turns: 'true', limit: pageSize, after: cursor, ...logOnly };
     const traces: RankedTrace[] = [];
     for await (const line of streamJsonLines('/api/v1/traces', parameters, signal)) {
       if (!isTraceLine(line)) return { ...(line as Omit<TracePage, 'traces'>), traces };

@@ -1,6 +1,6 @@
 /** Finds the text that made a conversation match a search, for display in its row. */
 import type { TurnStep, TurnsResponse } from '../../../src/otlp/agents/turn.ts';
-import { getJson, type QueryParameters } from '../../api.ts';
+import { getJson, type QueryParameters, logOnly } from '../../api.ts';
 import { capitalize } from '../../format.ts';
 import { unquoteQueryString } from '../../search-box/query-syntax.ts';
 
@@ -94,7 +94,11 @@ export async function fetchExcerpts(
   const missingIds = traceIds.filter((id) => !known.has(id));
   for (let offset = 0; offset < missingIds.length; offset += maxTracesPerRequest) {
     const conditions = missingIds.slice(offset, offset + maxTracesPerRequest).map((id) => `trace:${id}`);
-    const { turns } = await getJson<TurnsResponse>('/api/v1/turns', { q: conditions.join(' or '), ...period }, signal);
+    const { turns } = await getJson<TurnsResponse>(
+      '/api/v1/turns',
+      { q: conditions.join(' or '), ...period, ...logOnly },
+      signal,
+    );
     for (const { traceId, steps } of turns) excerpts.set(traceId, findExcerpt(steps, terms));
     onPartial(new Map(excerpts));
   }

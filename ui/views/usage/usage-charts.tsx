@@ -7,6 +7,7 @@ import { type ChartCursor, TimeChart } from '../../charts/time-chart.tsx';
 import { buildValueAxis } from '../../charts/value-axis.ts';
 import { formatAxisDollars, formatCompact, formatClock, formatCount, formatDollars, toNs, toMs } from '../../format.ts';
 import { settings } from '../../settings.ts';
+import type { MarkedBody } from '../../long-query.ts';
 
 interface ChartSpec {
   readonly metric: keyof UsageSeries;
@@ -25,13 +26,15 @@ const chartSpecs: readonly ChartSpec[] = [
 const minErrorAxisFraction = 0.1;
 
 export interface UsageChartsProps {
-  readonly response: Pick<UsageResponse, 'fromMs' | 'stepMs' | 'overTime' | 'searchedTo'>;
+  readonly response: MarkedBody<Pick<UsageResponse, 'fromMs' | 'stepMs' | 'overTime' | 'searchedTo'>>;
   readonly cursor: Signal<ChartCursor | null>;
   /** The charts to show, in order. Defaults to all. */
   readonly metrics?: readonly ChartSpec['metric'][];
 }
 
-export function UsageCharts({ response: { fromMs, stepMs, overTime, searchedTo }, cursor, metrics }: UsageChartsProps) {
+export function UsageCharts({ response, cursor, metrics }: UsageChartsProps) {
+  const { fromMs, stepMs, overTime, searchedTo, expiredToMs = 0 } = response;
+  const countedFromMs = Math.max(fromMs, expiredToMs, searchedTo === null ? 0 : toMs(searchedTo));
   const { zone } = settings.value;
   const getStepStartMs = (step: number): number => fromMs + step * stepMs;
   const visibleCharts = metrics?.flatMap((name) => chartSpecs.filter(({ metric }) => metric === name)) ?? chartSpecs;
@@ -53,7 +56,7 @@ export function UsageCharts({ response: { fromMs, stepMs, overTime, searchedTo }
             key={metric}
             title={title}
             axis={axis.labels}
-            unsearched={searchedTo === null ? [] : [{ fromMs, toMs: toMs(searchedTo) }]}
+            unsearched={[{ fromMs, toMs: countedFromMs }]}
             label={`${title} over time`}
             {...{ fromMs, stepMs, steps: values.length, cursor }}
             describe={(range) =>

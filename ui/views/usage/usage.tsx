@@ -3,7 +3,7 @@ import { useSignal } from '@preact/signals';
 import { useMemo } from 'preact/hooks';
 import type { UsageResponse } from '../../../src/common/api-types.ts';
 import { replaceParameters, navigate, currentLocation } from '../../router.ts';
-import { getLongJson, type MarkedBody } from '../../long-query.ts';
+import type { MarkedBody } from '../../long-query.ts';
 import type { ChartCursor } from '../../charts/time-chart.tsx';
 import { formatClock, toMs } from '../../format.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
@@ -18,6 +18,8 @@ import { UsageCharts } from './usage-charts.tsx';
 import { sortUsageRows, UsageTable } from './usage-table.tsx';
 import { UsageNotes, summarizeUsage } from './usage-summary.tsx';
 import { useRowNavigation } from '../../shared/use-row-navigation.ts';
+import { fetchUsage } from './fetch-usage.ts';
+import { getHatchStyle } from '../../shared/expired-time.ts';
 
 interface UsageResult {
   readonly q: string;
@@ -35,7 +37,7 @@ export function UsageView({ kind }: { readonly kind: UsageGrouping }) {
       const toResult = (response: UsageResponse): UsageResult => ({ q, kind, period, response });
       const parameters = { q, by: kind, ...period.getParameters() };
       return toResult(
-        await getLongJson<UsageResponse>('/api/v1/usage', parameters, control, (partial) => {
+        await fetchUsage(parameters, control, (partial) => {
           if (partial.usage.length > 0) onPartial(toResult({ ...partial, searchedTo: null }));
         }),
       );
@@ -63,7 +65,7 @@ export function UsageView({ kind }: { readonly kind: UsageGrouping }) {
       ? (value?.period ?? period).label
       : `since ${formatClock(toMs(searchedTo), settings.value.zone)}`;
   return (
-    <div class="page">
+    <div class="page" style={value === null ? {} : getHatchStyle(value.response, value.response.overTime.calls.length)}>
       <AgentsHeader
         kind={kind}
         headline={

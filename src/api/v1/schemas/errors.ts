@@ -17,6 +17,12 @@ const error = object({
   length: [integer.optional(), 'For an invalid query, the length of the invalid part.'],
   suggestion: [string.nullish(), 'For an invalid query, a corrected query, or null.'],
   canEstimate: [boolean.optional(), 'For an aggregation with too many distinct values, true: use `estimate=true`.'],
+  needsArchive: [boolean.optional(), 'True if the time range needs the archive, which cannot answer this read.'],
+  logFromMs: [
+    integer.optional(),
+    'With `needsArchive`, the start of the range that the log covers, in Unix milliseconds.',
+  ],
+  logToMs: [integer.optional(), 'The end of that range, if the archive has later spans from a clock that was ahead.'],
   oldest: [string.optional(), 'For an expired event cursor, the oldest cursor that is still valid.'],
   skippedFiles: [z.array(fileFault).optional(), 'The archive files that could not be read.'],
   isStored: [boolean.optional(), 'For a rejected hold, false if no span of the trace is stored.'],

@@ -91,6 +91,11 @@ export const searchEnd = object({
     string.nullable(),
     'The `after` cursor of the next page, or null on the last one. An empty page can have one.',
   ],
+  includesArchive: [boolean.optional(), 'True if this page has searched the archive too.'],
+  isArchiveNext: [
+    boolean.optional(),
+    'True if the log has no further matches, and `next` continues in the archive, which takes longer.',
+  ],
   truncated: [boolean, 'Whether the search ran out of time.'],
   ...gapFields,
   warnings: [

@@ -18,15 +18,22 @@ export const jsonFormatSetting = createBooleanSetting('Shorthand for `--format j
 
 export const jsonLinesSetting = createBooleanSetting('Prints each trace as a JSON object on its own line.');
 
-export const archiveSearchSetting = {
-  ...createBooleanSetting('Also searches the archive, which is slower. Narrow the time range if you can.'),
+/** The parameter `archive` of a request. Null leaves the choice to the server. */
+export type ArchiveParameter = 'true' | 'false' | null;
+
+export const archiveSetting = {
+  ...createBooleanSetting(
+    'By default, the archive is read if the time range needs it, which is slower. `--archive=false` reads only the log. `--archive` always includes the archive, and prints the size of its files first.',
+  ),
+  default: '<auto>',
   // In a container, commands inherit the node's variables, where QUORATE_ARCHIVE is the archive location.
-  parse: (text: string): boolean => parseBoolean(text) === true,
+  parse: (text: string): ArchiveParameter => {
+    const value = parseBoolean(text);
+    return value instanceof InvalidValue ? null : `${value}`;
+  },
   diagnose: (text: string) =>
-    parseBoolean(text) instanceof InvalidValue && !text.includes('/')
-      ? ['is not a boolean, so the archive is not searched']
-      : [],
-};
+    parseBoolean(text) instanceof InvalidValue && !text.includes('/') ? ['is not a boolean, so it has no effect'] : [],
+} as const;
 
 export const searchRangeSettings = defineSettings({
   from: {
@@ -62,11 +69,6 @@ export function diagnoseExpressions(text: string): string[] {
     ? ['has an item that looks like a list: separate items with commas']
     : [];
 }
-
-export const archiveReportSetting = {
-  ...archiveSearchSetting,
-  description: 'Also reads the archive, which is much slower. Prints the size of the files first.',
-};
 
 export const exportFileSettings = defineSettings({
   output: createFileSetting(

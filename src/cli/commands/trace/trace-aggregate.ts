@@ -20,7 +20,7 @@ import { fetchLongQuery } from '../../client/long-query.ts';
 import { formatQueryString } from '../../client/trace-pages.ts';
 import { CommandError, getArgumentValues } from '../../command.ts';
 import { type ClientSettings, defineClientCommand } from '../../client/client-command.ts';
-import { isFailureGap } from '../../output/gap-report.ts';
+import { listFailureGaps } from '../../output/gap-report.ts';
 import { printAll } from '../../output/print.ts';
 import { formatTable } from '../../output/table.ts';
 import { formatJsonLine, sanitizeForTerminal } from '../../output/terminal-text.ts';
@@ -34,7 +34,7 @@ import {
   jsonFormatSetting,
   parseExpressions,
   diagnoseExpressions,
-  archiveReportSetting,
+  archiveSetting,
   exportFileSettings,
 } from './query-settings.ts';
 import { resolveReportRange, reportRangeSettings } from './report-range.ts';
@@ -91,7 +91,7 @@ const aggregateSettings = defineSettings({
     parse: parseSingleValue,
     default: '<none>',
   },
-  archive: archiveReportSetting,
+  archive: archiveSetting,
   estimate: createBooleanSetting('Estimates distinct counts, for a query whose exact result needs too much memory.'),
   ...reportRangeSettings,
   from: { ...reportRangeSettings.from, default: '<one hour before --to>' },
@@ -131,17 +131,14 @@ export const traceAggregate = defineClientCommand({
 });
 
 async function printAggregate(q: string, settings: ClientSettings<typeof aggregateSettings>): Promise<void> {
-  const { url, measure, by, sort, order, limit, step, consistency } = settings;
+  const { url, measure, by, sort, order, limit, step, consistency, archive } = settings;
   const range = resolveReportRange(settings);
   const { timeZone } = range;
-  const query = new URLSearchParams(formatQueryString({ q, sort, order, step, ...range, consistency }));
+  const query = new URLSearchParams(formatQueryString({ q, sort, order, step, ...range, consistency, archive }));
   for (const text of measure) query.append('measure', text);
   for (const key of by ?? []) query.append('by', key);
   if (settings.estimate) query.set('estimate', 'true');
-  if (settings.archive) {
-    await printArchiveScanEstimate(url, { q, from: range.from, to: range.to });
-    query.set('archive', 'true');
-  }
+  if (archive === 'true') await printArchiveScanEstimate(url, { q, from: range.from, to: range.to });
   if (settings.all) {
     if (settings.json || settings.format === 'json') throw new ConfigError('--all exports CSV: omit it to get JSON');
     const { output, bom } = settings;
@@ -166,7 +163,7 @@ async function printAggregate(q: string, settings: ClientSettings<typeof aggrega
     // Written to stderr, because programs parse stdout.
     process.stderr.write(notes.join(''));
   }
-  if (gaps.some(isFailureGap)) throw new CommandError('the result is incomplete');
+  if (listFailureGaps(gaps, archive).length > 0) throw new CommandError('the result is incomplete');
 }
 
 function renderTable(response: AggregateResponse, timeZone: string): string {

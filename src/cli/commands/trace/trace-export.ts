@@ -14,7 +14,7 @@ import {
   consistencySetting,
   parseExpressions,
   diagnoseExpressions,
-  archiveReportSetting,
+  archiveSetting,
   exportFileSettings,
 } from './query-settings.ts';
 import { resolveReportRange, reportRangeSettings } from './report-range.ts';
@@ -35,7 +35,7 @@ const traceExportSettings = defineSettings({
     '<that of the extension of --output, or else csv>',
     'Output format: `csv`, `xlsx` for a spreadsheet with typed cells, or `otlp` for JSON lines that `quorate import` reads.',
   ),
-  archive: archiveReportSetting,
+  archive: archiveSetting,
   ...exportFileSettings,
   ...reportRangeSettings,
   ...connectionSettings,
@@ -60,17 +60,14 @@ export const traceExport = defineClientCommand({
 });
 
 async function exportSpans(q: string, settings: ClientSettings<typeof traceExportSettings>): Promise<void> {
-  const { url, columns, output, bom, consistency } = settings;
+  const { url, columns, output, bom, consistency, archive } = settings;
   const { format, isGzipped } = resolveOutputFormat(settings, exportFormats);
   if (format === 'otlp' && columns !== null)
     throw new ConfigError('--columns applies only to CSV and xlsx: omit it, or use --format csv');
   const range = resolveReportRange(settings);
-  const query = new URLSearchParams(formatQueryString({ q, format, ...range, consistency }));
+  const query = new URLSearchParams(formatQueryString({ q, format, ...range, consistency, archive }));
   for (const column of columns ?? []) query.append('column', column);
-  if (settings.archive) {
-    await printArchiveScanEstimate(url, { q, from: range.from ?? '0', to: range.to });
-    query.set('archive', 'true');
-  }
+  if (archive === 'true') await printArchiveScanEstimate(url, { q, from: range.from ?? '0', to: range.to });
   const path = `/api/v1/export/spans?${query.toString()}`;
   await saveExport({
     url,

@@ -44,7 +44,7 @@ export async function showGroups(
   // The server returns the groups with the most calls, so any other order needs as many as it allows.
   const requestedLimit = String(sort === 'calls' ? Math.min(maxGroups, Math.max(defaultGroupLimit, limit)) : maxGroups);
   const path = `/api/v1/groups${formatQueryString({ ...parameters, by: groupKey, limit: requestedLimit })}`;
-  const { body: response, isPartial } = await fetchStatistics<GroupsResponse>(url, path);
+  const { body: response, isPartial } = await fetchStatistics<GroupsResponse>(url, path, parameters['archive'] ?? null);
   const { groups, others: overflowGroup, without: unsetGroup } = response;
   const shownGroups = groups.toSorted(groupOrders[sort]).slice(0, limit);
   if (sort !== 'calls' && overflowGroup !== null)

@@ -1,14 +1,14 @@
 /** `quorate trace search`: prints the traces that match a query as they are found. */
 import { pluralize } from '../../../common/format.ts';
 import type { TraceOverview } from '../../../common/api-types.ts';
-import { hasGap, isUndecidedGap, listFaults } from '../../../common/gaps.ts';
+import { hasGap, isArchivedGap, isUndecidedGap, listFaults } from '../../../common/gaps.ts';
 import { groupOrderNames } from '../../../common/group-orders.ts';
 import { limits } from '../../../common/limits.ts';
 import { nsPerMs } from '../../../common/units.ts';
 import { connectionSettings } from '../../../config/client-flags.ts';
 import { parseCount, createBooleanSetting, createChoiceSetting } from '../../../config/flag-values.ts';
 import { ConfigError, InvalidValue, defineSettings } from '../../../config/settings.ts';
-import { formatGapWarning, isFailureGap, omitCellGaps } from '../../output/gap-report.ts';
+import { formatGapWarning, isFailureGap, listFailureGaps, omitCellGaps } from '../../output/gap-report.ts';
 import { promptUser } from '../../output/prompt.ts';
 import { CommandError, getArgumentValues, formatDocsCommand } from '../../command.ts';
 import { type ClientSettings, defineClientCommand } from '../../client/client-command.ts';
@@ -17,7 +17,7 @@ import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { ProgressBar } from '../../output/progress-bar.ts';
 import { reportQueryError, defaultTableWidth } from './query-error.ts';
-import { consistencySetting, jsonLinesSetting, archiveSearchSetting } from './query-settings.ts';
+import { consistencySetting, jsonLinesSetting, archiveSetting } from './query-settings.ts';
 import { reportRangeSettings, resolveReportRange, toBoundMs } from './report-range.ts';
 import {
   type Histogram,
@@ -42,7 +42,7 @@ const examples = `Examples:
   quorate trace search 'operation:"GET /cart"'        wrap double quotes in single quotes
   quorate trace search '*=4711'                       any attribute with this value
   quorate trace search service:checkout --sort longest --range yesterday
-  quorate trace search user.id=4711 --archive --from 2026-03-01
+  quorate trace search user.id=4711 --from 2026-03-01
 
 To count or measure the matches instead of listing them, use \`quorate trace aggregate\`:
   quorate trace aggregate root --measure p95 --by tenant.id
@@ -75,7 +75,7 @@ export const searchSettings = defineSettings({
     'Sorts the --by groups by this measure, highest first. Without --by, `longest` lists the longest traces instead of the newest.',
   ),
   all: createBooleanSetting('Shows all matching traces, ignoring --limit.'),
-  archive: archiveSearchSetting,
+  archive: archiveSetting,
   ...reportRangeSettings,
   to: { ...reportRangeSettings.to, description: 'End of the time range, in the same format as --from.' },
   json: jsonLinesSetting,
@@ -94,11 +94,7 @@ export const traceSearch = defineClientCommand({
     const settings = flags.all ? { ...flags, limit: Number.POSITIVE_INFINITY } : flags;
     const { consistency, archive } = settings;
     const { from, to } = resolveReportRange(settings);
-    if (archive && settings.by !== null)
-      throw new ConfigError(
-        '--by cannot be combined with --archive: omit --archive, or query the archive files with DuckDB',
-      );
-    const groupParameters = { q: query, from, to, consistency, archive: archive ? 'true' : null };
+    const groupParameters = { q: query, from, to, consistency, archive };
     if (settings.by !== null) {
       await showGroups(settings.by, groupParameters, settings).catch((error: unknown) =>
         reportQueryError(query, error),
@@ -112,14 +108,14 @@ export const traceSearch = defineClientCommand({
     const bar = new ProgressBar();
     bar.clearOnInterrupt();
     try {
-      if (archive) await printArchiveScanEstimate(settings.url, parameters);
+      if (archive === 'true') await printArchiveScanEstimate(settings.url, parameters);
       await (settings.json ? printJson(pager, settings, bar) : browseResults(pager, { settings, parameters, bar }));
     } catch (error) {
       bar.clear();
       reportQueryError(query, error);
     }
     for (const warning of pager.warnings) process.stderr.write(`${sanitizeForTerminal(warning)}\n`);
-    const failure = formatGapWarning(omitCellGaps(pager.gaps).filter(isFailureGap), 'time range');
+    const failure = formatGapWarning(listFailureGaps(omitCellGaps(pager.gaps), archive), 'time range');
     if (failure !== null) throw new CommandError(`the result is incomplete. ${failure}`);
     if (pager.isRankingIncomplete)
       throw new CommandError(
@@ -131,11 +127,10 @@ export const traceSearch = defineClientCommand({
 type SearchSettings = ClientSettings<typeof searchSettings>;
 
 /** Returns the `order` parameter of the search. Throws ConfigError. */
-function getTraceOrder({ sort, archive, limit }: SearchSettings): 'longest' | null {
+function getTraceOrder({ sort, limit }: SearchSettings): 'longest' | null {
   if (sort === 'calls') return null;
   if (sort !== 'longest')
     throw new ConfigError('--sort requires --by, for example --by service. Only `longest` also sorts traces');
-  if (archive) throw new ConfigError('--sort longest cannot be combined with --archive');
   if (limit > limits.searchResultsMax)
     throw new ConfigError(
       `--sort longest lists at most ${limits.searchResultsMax} traces: use a lower --limit, without --all`,
@@ -150,7 +145,8 @@ async function* fetchWithProgress(
   bar: ProgressBar,
 ): AsyncGenerator<TraceOverview> {
   const onContinue = (): void => {
-    if (pager.searchedBackToMs !== null)
+    if (pager.isArchiveNext) bar.showStatus('searching the archive');
+    else if (pager.searchedBackToMs !== null)
       bar.showStatus(`searched back to ${formatShortTime(pager.searchedBackToMs, settings['time-zone'])}`);
   };
   for await (const trace of pager.fetchNext(settings.limit, onContinue)) {
@@ -168,7 +164,7 @@ async function printJson(pager: TracePager, settings: SearchSettings, bar: Progr
   // Written to stderr, because programs parse stdout.
   if (
     pager.hasMore ||
-    pager.hasSkippedArchive ||
+    pager.gaps.some(isArchivedGap) ||
     pager.gaps.some(isUndecidedGap) ||
     hasGap(pager.gaps, 'lost', 'unreplicated')
   )
@@ -195,9 +191,10 @@ async function browseResults(pager: TracePager, { settings, parameters, bar }: B
   const table = new SearchTable(options);
   const traces: TraceOverview[] = [];
   const histogramController = new AbortController();
-  const histogramLinePromise = settings.archive
-    ? null
-    : fetchHistogram(url, parameters, { ...options, signal: histogramController.signal });
+  const histogramLinePromise =
+    settings.archive === 'true'
+      ? null
+      : fetchHistogram(url, parameters, { ...options, signal: histogramController.signal });
 
   const renderPage = async function* (): AsyncGenerator<string> {
     let isFirstRow = true;
@@ -250,12 +247,11 @@ async function browseResults(pager: TracePager, { settings, parameters, bar }: B
 /** Describes how much of the time range was searched. */
 function describeCoverage(pager: TracePager, settings: SearchSettings): string {
   if (pager.isRankingIncomplete) return 'The search timed out.';
-  const { searchedBackToMs, hasMore, hasSkippedArchive, gaps } = pager;
+  const { searchedBackToMs, hasMore, isArchiveNext, gaps } = pager;
   const skippedFiles = listFaults(gaps);
   if (skippedFiles.length > 0) return `The search skipped ${pluralize(skippedFiles.length, 'archive file')}.`;
+  if (isArchiveNext) return 'The archive may have older traces.';
   if (searchedBackToMs !== null) return `Searched back to ${formatShortTime(searchedBackToMs, settings['time-zone'])}.`;
-  if (gaps.some(isUndecidedGap)) return formatGapWarning(gaps, 'time range') ?? '';
-  if (hasSkippedArchive) return 'Older traces are in the archive: add --archive to include them.';
   if (gaps.length > 0) return formatGapWarning(gaps, 'time range') ?? '';
   return hasMore ? 'More results are available.' : 'Searched the whole time range.';
 }

@@ -2,9 +2,9 @@
 import { type ReadableArchive, requireStillArchived } from '../../../archive/archive-reader.ts';
 import { isHeldByOtherTenant } from '../../../archive/file-name.ts';
 import type { FileFault } from '../../../common/archive-faults.ts';
-import { badRequest } from '../../../common/errors.ts';
 import { type Gap, mergeGaps, toFaultGaps } from '../../../common/gaps.ts';
 import { hourMs, minuteMs } from '../../../common/units.ts';
+import { createNoArchiveError } from '../../../query/archive-support.ts';
 import type { ReadView } from '../../../query/read-view.ts';
 import type { SearchOptions } from '../../../query/search/search.ts';
 import type { TimeRangeNs } from '../../../query/time/time-range.ts';
@@ -29,8 +29,7 @@ const trimMarginMs = 5 * minuteMs;
 export async function withArchive(view: ReadView, deps: ArchiveViewDeps): Promise<SearchOptions> {
   const { archive, getBase } = deps;
   const scanner = archive?.reader.scanner;
-  if (archive === null || scanner === undefined)
-    throw badRequest('this node has no archive: omit archive=true, or start all nodes with --archive');
+  if (archive === null || scanner === undefined) throw createNoArchiveError();
   const base = getBase();
   const expiringMs = (base?.timeMs ?? -Infinity) + Math.min(hourMs, view.deadlineMs - view.clock.monotonicMs());
   const liveFiles = await archive.files();

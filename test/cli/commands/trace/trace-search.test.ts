@@ -247,29 +247,14 @@ There is no term "eror". Did you mean error?
     expect((await search(url)).stdout).toMatch(/^No traces found\. /);
   });
 
-  it.each(
-    sampleCases(4, [
-      ['Older traces are in the archive: add --archive to include them.', { hasArchive: true, files: 2 }, []],
-      [
-        'Older traces are in the archive: add --archive to include them.',
-        { hasArchive: true, files: 0, sizeHidden: true },
-        [],
-      ],
-      ['Part of this time range has expired.', { hasArchive: true, files: 2 }, ['--archive']],
-      ['Part of this time range has expired.', { hasArchive: false, files: 0 }, []],
-      ['Part of this time range has expired.', null, []],
-    ]),
-  )(
-    'prints "%s" if part of the time range has expired from the log (archive %j, flags %j)',
-    async (text, archiveExtent, flags) => {
-      const routes =
-        archiveExtent === null
-          ? {}
-          : { '/api/v1/traces/archived': respondWithJson(200, { ...archiveExtent, bytes: 1 }) };
-      const { url } = await startMockNode([respondWithLines({ ...finalTrailer, gaps: ['expired'] })], routes);
-      expect((await search(url, 'error', ...flags)).stdout.split('service names. ')[1]).toBe(`${text}\n`);
-    },
-  );
+  it.each([
+    [['expired'], 0, 'Part of this time range has expired.'],
+    // A node of release 1.2.0 does not search its archive by itself.
+    [['expired', 'expired; archived=true'], 1, 'only in the archive'],
+  ])('after the gaps %j, exits with %i', async (gaps, code, text) => {
+    const { url } = await startMockNode([respondWithLines({ ...finalTrailer, gaps })]);
+    expect(await search(url, 'error')).toMatchObject({ code, stdout: expect.stringContaining(text) });
+  });
 
   deepTest('does not wait for a slow histogram', async () => {
     const { url } = await startMockNode([respondWithLines(createTrace(1), finalTrailer)], {
