@@ -42,14 +42,20 @@ const toSpan = (key: string | null, amounts: readonly number[] = []): TestSpan =
   texts: [],
 });
 
-test('groups that tie are ordered by the JSON of their keys, at every limit', () => {
-  const spans = [null, ...unusualTexts.toReversed()].map((key) => toSpan(key));
-  expectNaiveRanking(
-    createRequest(['count'], { by: ['a'] }),
-    spans,
-    spans.map((_, n) => n + 1),
-  );
-});
+test.each(['aggregate', 'groups'] as const)(
+  'tied groups of the shape %s are ordered by value at every limit',
+  (shape) => {
+    const spans = [null, ...unusualTexts.toReversed()].map((key) => toSpan(key));
+    const request = { ...createRequest(['count'], { by: ['a'] }), shape };
+    const table = createTable(request, spans);
+    const ids = [...unusualTexts.toSorted(), null].map((key) => JSON.stringify([key]));
+    for (let limit = 1; limit <= ids.length; limit += 1) {
+      const ranking = runSync(rankGroups(table, request, new GroupRanking({ ...request, limit })));
+      expect(ranking.listTopIds().slice(0, limit)).toEqual(ids.slice(0, limit));
+    }
+    table.release();
+  },
+);
 
 test.each(['count', 'rate', 'errors', 'error_rate', 'distinct(y)', 'p50(x)'])(
   '%s ranks rows with lists and steps',

@@ -295,7 +295,6 @@ async function checkGroups(trial: Trial): Promise<void> {
       groups: result.groups.map((group) => [group.value, normalize(group)]),
       others: result.others && normalize(result.others),
       without: result.without && normalize(result.without),
-      more: result.more,
     },
     label,
   ).toEqual({

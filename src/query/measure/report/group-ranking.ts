@@ -62,12 +62,19 @@ export class GroupRanking {
   }
 
   readonly #compare = (a: RankedGroup, b: RankedGroup): number =>
-    compareValues(a.value, b.value, this.direction) || compareStrings(this.#toTieKey(a.id), this.#toTieKey(b.id));
+    compareValues(a.value, b.value, this.direction) || compareKeys(a.id, b.id);
+}
 
-  /** `/api/v1/groups` orders equal groups by their one value. Quotes and escapes give its JSON another order. */
-  #toTieKey(id: string): string {
-    return this.#listsMissingKey ? ((JSON.parse(id) as [string | null])[0] ?? '') : id;
+/** Orders groups that tie by the values of their keys, with missing ones last. `selectTopRows` must do the same. */
+function compareKeys(leftId: string, rightId: string): number {
+  const rightKey = JSON.parse(rightId) as (string | null)[];
+  for (const [position, left] of (JSON.parse(leftId) as (string | null)[]).entries()) {
+    const right = rightKey[position] ?? null;
+    if (left === right) continue;
+    if (left === null || right === null) return left === null ? 1 : -1;
+    return compareStrings(left, right);
   }
+  return 0;
 }
 
 function compareValues(a: ExactNumber | null, b: ExactNumber | null, direction: number): number {

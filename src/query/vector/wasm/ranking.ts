@@ -124,29 +124,22 @@ function precedes(table: Table, scores: usize, direction: f64, a: i32, b: i32): 
     if (leftValue == rightValue) continue;
     // A string precedes null.
     if (leftValue == 0 || rightValue == 0) return rightValue == 0;
-    return precedesAsJson(table.getDictionary(key).get(leftValue), table.getDictionary(key).get(rightValue));
+    return precedesAsUtf16(table.getDictionary(key).get(leftValue), table.getDictionary(key).get(rightValue));
   }
   return false;
 }
 
-/** Compares two different strings as JavaScript compares their JSON. */
-function precedesAsJson(a: usize, b: usize): bool {
+/** Compares two different UTF-8 strings as JavaScript compares them. */
+function precedesAsUtf16(a: usize, b: usize): bool {
   const commonLength = min(getKeyLength(a), getKeyLength(b));
   let offset = 0;
   while (offset < commonLength && load<u8>(a + offset) == load<u8>(b + offset)) offset++;
   return rankByte(a, offset) < rankByte(b, offset);
 }
 
-/** Orders a byte by the first two characters of its JSON, and then by itself. */
 function rankByte(text: usize, offset: i32): i32 {
-  const backslash = 0x5c << 16;
-  if (offset == getKeyLength(text)) return 0x22 << 16;
+  if (offset == getKeyLength(text)) return -1;
   const byte = <i32>load<u8>(text + offset);
-  if (byte == 0x22 || byte == 0x5c) return backslash | (byte << 8);
   // In UTF-16, the characters from U+E000 to U+FFFF follow the surrogates of all higher ones.
-  if (byte == 0xee || byte == 0xef) return (byte + 0x10) << 16;
-  if (byte >= 0x20) return byte << 16;
-  // The letters of \b, \t, \n, \f and \r, and otherwise that of \u.
-  const letter = byte == 8 ? 0x62 : byte == 9 ? 0x74 : byte == 10 ? 0x6e : byte == 12 ? 0x66 : byte == 13 ? 0x72 : 0x75;
-  return backslash | (letter << 8) | byte;
+  return byte == 0xee || byte == 0xef ? byte + 0x10 : byte;
 }
