@@ -187,6 +187,11 @@ export class Cell {
     return Math.max(...this.knownMembers.map((member) => member.routingKnownFromMs));
   }
 
+  /** Whether any member runs release 1.2.0. */
+  get runsPreviousRelease(): boolean {
+    return this.members.some(({ version }) => version?.startsWith('1.') === true);
+  }
+
   /** Predicts from the last probes whether the archive has spans from this time on that the log lacks. */
   mayHaveArchivedSince(fromMs: number): boolean {
     // Allows for the age of the status, and for clocks of senders that are ahead.

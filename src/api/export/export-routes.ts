@@ -3,12 +3,11 @@ import type { FastifyInstance, FastifyReply } from 'fastify';
 import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { Semaphore } from '../../platform/semaphore.ts';
-import { describeColumn, selectKeyColumns } from '../../query/export/column-reader.ts';
+import { describeColumn } from '../../query/export/column-reader.ts';
 import { TableEncoder } from '../../query/export/table-encoder.ts';
 import { maxTimestampNs } from '../../query/time/time-range.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { noPrices } from '../prices/prices.ts';
-import { type AmountSelection, listAmountOperands, listOrphanWarnings } from '../report/orphan-warnings.ts';
 import { type Report, resolveMeasureReport, resolveSelection } from '../report/report-request.ts';
 import { defaultExportColumns } from '../v1/export-routes.ts';
 import { createRouter } from '../v1/route.ts';
@@ -32,23 +31,21 @@ export async function exportRoutes(
   });
   const send = async (
     reply: FastifyReply,
-    { request, scope, warnings }: Report<AmountSelection>,
+    { scope, warnings }: Report<unknown>,
     file: Omit<ExportFile, 'scope'>,
   ): Promise<FastifyReply> => {
     const { principal, queryWarnings } = reply.request;
-    const clientReads = store.getScopedReadApi(principal);
     async function* listParts(run: RunQuery): AsyncGenerator<ExportPart> {
       yield { warnings: [...warnings, ...(queryWarnings ?? [])] };
-      if (request.names.length > 0)
-        yield await run(async (reads) => ({
-          warnings: await listOrphanWarnings({ reads, clientReads }, request),
-          gaps: [],
-        }));
       yield* file.listParts(run);
     }
     const release = await permits.acquire(clock.monotonicMs() + limits.readDeadlineMs, principal.tenants);
     try {
-      return await sendExport(reply, { reads: clientReads, clock }, { ...file, scope, listParts });
+      return await sendExport(
+        reply,
+        { reads: store.getScopedReadApi(principal), clock },
+        { ...file, scope, listParts },
+      );
     } finally {
       release();
     }
@@ -61,37 +58,28 @@ export async function exportRoutes(
     const report = resolveSelection({ query, raw, nowMs }, { from: 0n, to: maxTimestampNs + 1n });
     const columns = (column.length > 0 ? column : defaultExportColumns).map(describeColumn);
     const encoder = format === 'otlp' ? null : new TableEncoder(columns, format, report.scope.timeZone);
-    const request = { ...report.request, consistency, archive, names: selectKeyColumns(column) };
-    return send(
-      reply,
-      { ...report, request },
-      {
-        name: 'spans',
-        format,
-        columns,
-        hasStart: request.time.fromNs > 0n,
-        listParts: (run) => listSpanParts(run, { ...request, encoder, nowMs, executor }),
-      },
-    );
+    const request = { ...report.request, consistency, archive };
+    return send(reply, report, {
+      name: 'spans',
+      format,
+      columns,
+      hasStart: request.time.fromNs > 0n,
+      listParts: (run) => listSpanParts(run, { ...request, encoder, nowMs, executor }),
+    });
   });
 
   serve(routes.exportGroups, async ({ query, nowMs, request: { query: raw } }, reply) => {
     const { format, consistency } = query;
     const report = resolveMeasureReport({ query, raw, nowMs }, 'export');
-    const names = listAmountOperands(report.request.measures);
-    const request = { ...report.request, consistency, names, estimateCost: prices.computeCost.bind(prices) };
+    const request = { ...report.request, consistency, estimateCost: prices.computeCost.bind(prices) };
     const columns = listGroupColumns(request);
     const encoder = new TableEncoder(columns, format, report.scope.timeZone);
-    return send(
-      reply,
-      { ...report, request },
-      {
-        name: 'groups',
-        format,
-        columns,
-        hasStart: true,
-        listParts: (run) => new GroupExport(run, request, encoder).listParts(),
-      },
-    );
+    return send(reply, report, {
+      name: 'groups',
+      format,
+      columns,
+      hasStart: true,
+      listParts: (run) => new GroupExport(run, request, encoder).listParts(),
+    });
   });
 }

@@ -5,7 +5,7 @@
 import type { AggregateResponse, AggregateRow, MeasureValue } from '../../common/aggregate-response.ts';
 import { toRowLabels } from '../../common/aggregate-table.ts';
 import { othersLabel, toKeyLabel } from '../../common/key-labels.ts';
-import { formatMeasure } from '../../common/measures.ts';
+import { durationOperand, formatMeasure, type SpanMeasure } from '../../common/measures.ts';
 import { nsPerMs } from '../../common/units.ts';
 import type { TableColumn, TableEncoder, TableRow } from '../../query/export/table-encoder.ts';
 import { allKeys, type KeyPartition, splitPartition } from '../../query/budget/key-partition.ts';
@@ -75,8 +75,12 @@ export class GroupExport {
   async *#measureOccupiedSteps(time: TimeRangeNs): AsyncGenerator<ExportPart> {
     const { traces, stepMs } = this.#request;
     const sliceMs = Math.max(stepMs ?? 0, chartStepBounds.unitMs);
-    // A span that does not match can still contribute amounts.
-    const query = { ...this.#request, traces: widenQuery(traces) };
+    // A span that does not match can still contribute amounts, and so can a log record without a span.
+    const probes = this.#request.measures.flatMap((measure): SpanMeasure[] => {
+      if (!('operand' in measure) || measure.operand === durationOperand) return [];
+      return [measure.kind === 'distinct' ? measure : { kind: 'max', operand: measure.operand }];
+    });
+    const query = { ...this.#request, traces: widenQuery(traces), probes };
     const { slices, hasTimedOut, gaps } = await countSpans(this.#run, query, time, sliceMs);
     yield { gaps };
     for (const { count, ...slice } of slices) {

@@ -1,5 +1,6 @@
 /** Counts the spans of an export over time, to plan its queries. */
 import type { Gap } from '../../common/gaps.ts';
+import type { SpanMeasure } from '../../common/measures.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
 import { createMeasureGrid } from '../../query/measure/measure-plan.ts';
 import { getStepRange } from '../../query/time/step-grid.ts';
@@ -17,6 +18,8 @@ export interface CountedQuery {
   readonly archive: ArchiveMode;
   /** Whether the spans themselves will be read, which a gateway can do only in the logs. */
   readonly needsSpans?: boolean;
+  /** A slice in which one of these has a value counts as at least one span. */
+  readonly probes?: readonly SpanMeasure[];
 }
 
 export interface Slice extends TimeRangeNs {
@@ -40,15 +43,23 @@ export function countSpans(run: RunQuery, query: CountedQuery, time: TimeRangeNs
   const steps = { time, ...resolveMeasureSteps(stepMs, time, null) };
   const grid = createMeasureGrid(steps);
   return run(async (reads) => {
+    const probes = query.probes ?? [];
+    const measures: SpanMeasure[] = [{ kind: 'count' }, ...probes];
     const { result, gaps } = await readFromSources(reads.searches, { archive, time }, async (includesArchive) => {
       if (includesArchive && needsSpans && reads.searches.isFederated) throw createArchivedSpansError();
-      return measureSpans(reads, consistency, { traces, includesArchive, measures: [{ kind: 'count' }], ...steps });
+      return measureSpans(reads, consistency, { traces, includesArchive, measures, isEstimate: true, ...steps });
     });
     const { total, counted, notSearched } = result;
+    const [counts = [], ...probeSeries] = total.series ?? [];
+    const hasValue = (step: number): boolean =>
+      probeSeries.some(
+        (values, position) => (values[step] ?? null) !== (probes[position]?.kind === 'distinct' ? 0 : null),
+      );
+    const countStep = (step: number): number => Number(counts[step] ?? 0) || Number(hasValue(step));
     return {
       slices: Array.from({ length: grid.count }, (_, step) => ({
         ...getStepRange(grid, step),
-        count: Number(total.series?.[0]?.[step] ?? 0),
+        count: countStep(step),
       })),
       hasTimedOut: notSearched.some(({ reason }) => reason === 'timeout'),
       minTotal: counted === 'all' ? total.spans : 'atLeast' in counted ? counted.atLeast : 0,

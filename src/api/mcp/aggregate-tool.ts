@@ -74,7 +74,7 @@ export function addAggregateTool(
         ...(await checkQuery({ traces: q.traces, measures: request.measures, keys: parameters.by })),
       ];
       const { result } = await runForSources(reads, request, (reportReads) =>
-        runAggregateReport({ reads: reportReads, clientReads: reads }, null, { ...report, request, warnings }),
+        runAggregateReport(reportReads, null, { ...report, request, warnings }),
       );
       const text =
         format === 'json' ? JSON.stringify(result) : formatText(result, format, Number(request.time.fromNs / nsPerMs));

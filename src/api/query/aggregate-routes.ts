@@ -31,7 +31,7 @@ export async function aggregateRoutes(
       query.timeout ?? (acceptsLines(reply) || (await expectsArchive(clientReads.searches, request)) ? Infinity : null);
     return serveLongQuery(reply, clientReads, timeoutMs, async (reads, headers) => {
       if (!query.mergeable) {
-        const { result, ...freshness } = await runAggregateReport({ reads, clientReads }, query.consistency, {
+        const { result, ...freshness } = await runAggregateReport(reads, query.consistency, {
           request,
           scope,
           warnings: [...warnings, ...(queryWarnings ?? [])],

@@ -61,7 +61,11 @@ async function runStep(step: JoinStep, view: ReadView): Promise<JoinResult> {
   const listTraces = () => ({ ...table.toBatch(), ...(times === undefined && { timesNs: new Float64Array(0) }) });
   if (select === 'spans' || select === 'records') {
     const near = step.near && parseRange(step.near);
-    const end = await source.find({ ...request, contents: select, times, partition, near, isTracked: true }, table);
+    const recordTime = step.recordTime && parseRange(step.recordTime);
+    const end = await source.find(
+      { ...request, contents: select, recordTime, times, partition, near, isTracked: true },
+      table,
+    );
     return { ...end, searchedToNs: table.includeDropped(end.searchedToNs), traces: listTraces() };
   }
   if (among === undefined) throw badRequest(`select=${select} requires among`);

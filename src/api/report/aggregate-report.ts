@@ -1,11 +1,10 @@
 /** Runs an aggregation for a client, and adds what its reader must know to reconcile the rows with the stored spans. */
 import type { AggregateResponse } from '../../common/aggregate-response.ts';
 import { describeGroupOverlap } from '../../common/aggregate-table.ts';
-import { hasGap } from '../../common/gaps.ts';
 import type { MeasureRequest } from '../../query/measure/report/group-ranking.ts';
 import { measureSpans } from '../../service/measure-spans.ts';
+import type { TraceReadApi } from '../../service/trace-store.ts';
 import type { AggregationResult, Consistency } from '../../service/views/consistency.ts';
-import { listAmountOperands, listOrphanWarnings, type ReportReads } from './orphan-warnings.ts';
 import type { Report } from './report-request.ts';
 import { readFromSources, type SourceRequest } from '../../service/read-sources.ts';
 
@@ -13,15 +12,14 @@ export const describeAbsentName = (kind: 'key' | 'column', name: string): string
   `No span in the result has a value for the ${kind} ${name}: check its spelling.`;
 
 export async function runAggregateReport(
-  reads: ReportReads,
+  reads: TraceReadApi,
   consistency: Consistency | null,
   { request, scope, warnings }: Report<MeasureRequest & SourceRequest>,
 ): Promise<AggregationResult<AggregateResponse>> {
-  const { result, ...freshness } = await readFromSources(reads.reads.searches, request, (includesArchive) =>
-    measureSpans(reads.reads, consistency, { ...request, includesArchive }),
+  const { result, ...freshness } = await readFromSources(reads.searches, request, (includesArchive) =>
+    measureSpans(reads, consistency, { ...request, includesArchive }),
   );
   const { by, total } = result;
-  const names = hasGap(freshness.gaps, 'not-searched') ? [] : listAmountOperands(request.measures);
   const allWarnings = [
     ...result.warnings,
     ...warnings,
@@ -30,7 +28,6 @@ export async function runAggregateReport(
     ...by
       .filter(({ missing }) => result.isComplete && total.spans > 0 && missing === total.spans)
       .map(({ name }) => describeAbsentName('key', name)),
-    ...(await listOrphanWarnings(reads, { ...request, names, consistency })),
   ];
   return { ...freshness, result: { ...result, warnings: allWarnings, scope } };
 }

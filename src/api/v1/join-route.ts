@@ -17,6 +17,7 @@ const joinStep = z.object({
     ),
   q: z.string().describe('A query with a single group.'),
   time: range.describe('The start times of the spans.'),
+  recordTime: range.optional().describe('The times of the log records.'),
   among: z.string().optional().describe('Restricts the step to these traces: their concatenated IDs, in Base64.'),
   near: range.optional().describe('The time range in which most spans of `among` start.'),
   times: z.enum(['starts', 'extent']).optional().describe('The two times to report for each trace.'),

@@ -16,6 +16,8 @@ export interface CellTarget {
   readonly state?: CellState;
   /** Absent for a member. See `Cell.mayHaveArchivedSince`. */
   readonly mayHaveArchivedSince?: (fromMs: number) => boolean;
+  /** Absent for a member. See `Cell.runsPreviousRelease`. */
+  readonly runsPreviousRelease?: boolean;
   readonly request: (request: CellRequest & { readonly headers: UpstreamHeaders }) => Promise<MemberResponse>;
 }
 

@@ -127,12 +127,13 @@ export class FederatedJoinSource implements RemoteJoinSource {
   }
 
   async #runStep(select: JoinStep['select'], request: StepRequest, limit: number): Promise<JoinResult[]> {
-    const { condition, time, among, near, times, partition, deadlineMs } = request;
+    const { condition, time, recordTime, among, near, times, partition, deadlineMs } = request;
     if (!isExpressible(condition)) return [unsupported];
     const step: JoinStep = {
       select,
       q: formatCondition(toQueryLanguageCondition(this.#view.visibility.restrictSpans(condition))),
       time: formatRange(time),
+      recordTime: recordTime && formatRange(recordTime),
       among: among && Buffer.from(listTraceIds(among)).toString('base64'),
       near: near && formatRange(near),
       times,

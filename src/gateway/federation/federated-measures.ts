@@ -5,6 +5,7 @@
  */
 import { type CellTabulation, decodeCellTabulation } from '../../api/query/cell-tabulation.ts';
 import { routes } from '../../api/v1/routes.ts';
+import { QuorateError } from '../../common/errors.ts';
 import { mergeGaps } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { formatMeasure } from '../../common/measures.ts';
@@ -14,6 +15,8 @@ import { requireArchiveSupport } from '../../query/archive-support.ts';
 import { sumCounts } from '../../query/counts.ts';
 import { formatPartition } from '../../query/budget/key-partition.ts';
 import type { MemoryBudget, QueryMemory } from '../../query/budget/memory-budget.ts';
+import { getJoinSource } from '../../query/join/trace-join.ts';
+import { TraceTable } from '../../query/join/trace-table.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
 import {
@@ -25,7 +28,8 @@ import {
 } from '../../query/measure/measure-plan.ts';
 import { MeasureTable } from '../../query/measure/measure-table.ts';
 import { mergeEncodedTable } from '../../query/measure/table-encoding.ts';
-import { selectMeasuredRecords, tabulateSpans } from '../../query/measure/tabulate-spans.ts';
+import { selectMeasuredRecords, tabulateSpans, toOrphanSelection } from '../../query/measure/tabulate-spans.ts';
+import { selectOrphanRecords } from '../../query/records/orphan-scan.ts';
 import { getStepRange, listStepStartsMs } from '../../query/time/step-grid.ts';
 import type { RetainedTabulation } from '../../service/statistics.ts';
 import { type AggregationResult, type Consistency, withFreshness } from '../../service/views/consistency.ts';
@@ -56,8 +60,13 @@ export async function tabulateCells(
   const { includesArchive = false } = query;
   const plan = planMeasures(query);
   if (includesArchive) requireArchiveSupport(query.traces, needsWholeTraces(plan));
+  const isDivisible = hasOnlySpanConditions(query.traces) && !needsWholeTraces(plan);
+  const mayMissOrphans =
+    isDivisible &&
+    options.cells().some(({ runsPreviousRelease }) => runsPreviousRelease) &&
+    (await mayNeedRecords(searches, consistency, query));
   const memory = options.memoryBudget.open();
-  if (hasOnlySpanConditions(query.traces) && !needsWholeTraces(plan)) {
+  if (isDivisible && !mayMissOrphans) {
     const visitedRecords = selectMeasuredRecords(plan);
     const spans = {
       condition: getPrimarySpanCondition(query.traces),
@@ -91,6 +100,32 @@ export async function tabulateCells(
     { result: { ...tabulation, retainedFromMs: result.retainedFromMs }, gaps: mergeGaps(gaps, tabulation.gaps ?? []) },
     freshness,
   );
+}
+
+/**
+ * A cell of release 1.2.0 omits the log records without a span, so the gateway must measure them in a join. Rejects
+ * with `unavailable` if they may be in an archive, which a join does not read.
+ */
+async function mayNeedRecords(
+  searches: Pick<FederatedSearchService, 'withSearchView'>,
+  consistency: Consistency | null,
+  query: MeasureQuery,
+): Promise<boolean> {
+  const condition = selectOrphanRecords(toOrphanSelection(query, planMeasures(query)));
+  if (condition === null) return false;
+  if (query.includesArchive === true)
+    throw new QuorateError(
+      'unavailable',
+      'a cell that runs release 1.2.0 cannot measure the log records in its archive: finish its upgrade, or set archive=false',
+    );
+  const { time } = query;
+  const { isEmpty } = await searches.withSearchView(limits.searchStreamMs, consistency, async (view) => {
+    const table = new TraceTable(view.memory, 1);
+    const request = { condition, contents: 'records', time, recordTime: time, deadlineMs: view.deadlineMs } as const;
+    const { state } = await getJoinSource(view).find(request, table);
+    return { isEmpty: state === 'complete' && table.size === 0 };
+  });
+  return !isEmpty;
 }
 
 function mergeCellTables(

@@ -38,6 +38,8 @@ export interface JoinedSpan {
 
 export interface JoinedRecord {
   readonly origin: RecordOrigin;
+  /** The record in its stored form. */
+  readonly bytes: Uint8Array;
   readonly timeNs: bigint;
   /** The bounds of the record's `events` field in the joined span. */
   readonly start: number;
@@ -171,11 +173,11 @@ export class RecordJoiner {
       : { span: storedSpan, absorbed: null };
     const [chunks, joinedRecords] = [[span], [] as JoinedRecord[]];
     let start = span.length;
-    for (const [position, { origin, timeNs }] of records.entries()) {
+    for (const [position, { origin, bytes, timeNs }] of records.entries()) {
       if (absorbed?.has(position) === true) continue;
       const field = encodeTaggedBytes(spanTags.eventsTag, events[position] as Uint8Array);
       chunks.push(field);
-      joinedRecords.push({ origin, timeNs, start, end: start + field.length });
+      joinedRecords.push({ origin, bytes, timeNs, start, end: start + field.length });
       start += field.length;
     }
     return { scope, span: concatBytes(chunks), records: joinedRecords };

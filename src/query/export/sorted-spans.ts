@@ -4,10 +4,9 @@
  * A *position* is an index in that order, and a *number* is one in the order of the chunks. Workers sort the spans of
  * each part by their starts, so adjacent positions often have adjacent numbers, and their contents are copied at once.
  */
-import { traceIdBytes } from '../../otlp/constants.ts';
 import { compareStrings } from '../merge.ts';
 import { spanKeyBytes } from '../vector/vector-constants.ts';
-import { keyTimeBytes, type SpanChunk, SpanChunkReader, type SpanTraits } from './span-chunk.ts';
+import { type SpanChunk, SpanChunkReader, type SpanTraits } from './span-chunk.ts';
 
 /** The contents of consecutive spans. */
 export interface PagePiece {
@@ -126,14 +125,6 @@ export class SortedSpans {
     const warnings = new Set<string>();
     for (const number of this.#numbers) for (const warning of this.#getTraits(number).warnings) warnings.add(warning);
     return [...warnings];
-  }
-
-  /** Returns the concatenated trace IDs of all spans. */
-  listTraceIds(): Buffer {
-    const ids = Buffer.alloc(traceIdBytes * this.count);
-    for (const [position, number] of this.#numbers.entries())
-      this.#getKey(number).copy(ids, traceIdBytes * position, keyTimeBytes, keyTimeBytes + traceIdBytes);
-    return ids;
   }
 
   /** Each piece ends with the span that makes it reach `targetBytes`. */

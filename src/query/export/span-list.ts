@@ -63,21 +63,25 @@ export class SpanList {
     return this.#chunkBytes + this.#writer.contentBytes + spanOverheadBytes * this.#writer.count;
   }
 
-  /** Encodes the span unless it belongs to another page. A span without rows is dropped. */
-  add(scope: BlockScope, bytes: Buffer, fields: SpanFields, encode: SpanEncoder): void {
+  /**
+   * Encodes the span unless it belongs to another page, and returns whether it was added. A span without content is
+   * dropped. Spans with different ordinals are never taken for copies.
+   */
+  add(scope: BlockScope, bytes: Buffer, fields: SpanFields, encode: SpanEncoder, ordinal = 0): boolean {
     const { startHigh, startLow, traceIdOffset, spanIdOffset, kind } = fields;
     const key = this.#key;
     key.writeUInt32BE(startHigh);
     key.writeUInt32BE(startLow, 4);
     bytes.copy(key, keyTimeBytes, traceIdOffset, traceIdOffset + traceIdBytes);
     bytes.copy(key, keyTimeBytes + traceIdBytes, spanIdOffset, spanIdOffset + spanIdBytes);
-    if (!this.#includesAll && !this.#includes(key)) return;
+    if (!this.#includesAll && !this.#includes(key)) return false;
     const { content, rows, warnings, notes } = encode(scope, bytes, fields);
-    if (rows === 0) return;
+    if (content.length === 0) return false;
     const origin = formatOrigin(kind, this.#originsByScope.getOrInsertComputed(scope, formatScopeOrigin));
-    this.#writer.add(key, { origin, rows, warnings, notes }, content);
+    this.#writer.add(key, { origin: ordinal === 0 ? origin : `${origin} ${ordinal}`, rows, warnings, notes }, content);
     if (this.#writer.contentBytes >= spanChunkBytes) this.#append(this.#writer.takeChunk());
     this.#truncateIfFull();
+    return true;
   }
 
   addChunk(chunk: SpanChunk): void {

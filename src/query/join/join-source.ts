@@ -34,6 +34,8 @@ export interface FindRequest {
   readonly contents: 'joined' | 'spans' | 'records';
   /** The start times of the spans. For log records, those of the spans that they may belong to. */
   readonly time: TimeRangeNs;
+  /** The times of the log records themselves. By default, any. */
+  readonly recordTime?: TimeRangeNs | undefined;
   /**
    * Reports bounds on the starts of the matching spans, which may be up to a second too wide, or, with `extent`, their
    * first start and last end.

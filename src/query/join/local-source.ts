@@ -66,11 +66,11 @@ export class LocalJoinSource implements JoinSource {
   }
 
   async find(request: FindRequest, sink: TraceSink): Promise<FindEnd> {
-    const { contents, times, partition } = request;
+    const { contents, times, partition, recordTime = allTime } = request;
     const among = request.among ?? (await this.#findListedIds(request));
     const isFound = new Uint8Array(among?.size ?? 0);
     const foundRows = among && request.near && createRowSink(among, (row) => (isFound[row] = 1));
-    const params = { grid: toSingleStepGrid(contents === 'records' ? allTime : request.time), times, partition };
+    const params = { grid: toSingleStepGrid(contents === 'records' ? recordTime : request.time), times, partition };
     const writer = new TraceBatchWriter(params);
     function* merge(batch: TraceBatch): Generator<void, void, void> {
       yield* sink.add(batch);
@@ -107,6 +107,12 @@ export class LocalJoinSource implements JoinSource {
   async readTrace(traceId: Uint8Array): Promise<WholeTrace> {
     const spans = await readTraceSpans(this.#view, traceId, this.#blockCache);
     return { spans, gaps: (await this.#view.expiry?.findGaps(traceId)) ?? [] };
+  }
+
+  /** Passes all matching spans or log records of some traces to the sink. */
+  visit(request: FindRequest & { readonly among: TraceIdSet }, sink: SpanSink): Promise<FindEnd> {
+    const scan = new WindowScan(this.#view, request, this.#options, { ...sink, isFull: () => false });
+    return scan.run(new Uint8Array(request.among.size));
   }
 
   /** A cell's part of `RemoteJoinSource.readSpans`. */
@@ -159,13 +165,13 @@ class WindowScan {
   #scannedBytes = 0;
 
   constructor(view: ReadView, request: FindRequest, options: LocalSourceOptions, sink: WindowSink) {
-    const { condition, contents, time, among } = request;
-    const windows = contents === 'records' ? listRecordWindows(view, time) : view.windows(time);
+    const { condition, contents, time, among, recordTime = allTime } = request;
+    const windows = contents === 'records' ? listRecordWindows(view, time, recordTime) : view.windows(time);
     this.#view = view;
     this.#request = request;
     this.#options = options;
     this.#sink = sink;
-    this.#scan = new SpanScan(view, condition, contents === 'records' ? allTime : time, {
+    this.#scan = new SpanScan(view, condition, contents === 'records' ? recordTime : time, {
       contents,
       traces: among && { mode: 'only', traceIds: among },
     });

@@ -4,11 +4,12 @@
  */
 import { statusCode, traceIdBytes } from '../../otlp/constants.ts';
 import { bodyKey } from '../../otlp/logs/stored-record.ts';
-import { statusTag } from '../../otlp/span-fields.ts';
+import { type SpanFields, statusTag } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { createGroupValueReader, type KeyReader, type RootValueReader } from '../values/group-values.ts';
 import { getRootKey, type GroupKey, parseGroupKey } from '../language/group-key.ts';
 import type { SpanCondition } from '../language/query.ts';
+import type { Orphan } from '../records/orphan-scan.ts';
 import type { SpanVisitor } from '../spans/span-slice.ts';
 import { findGridStep } from '../time/step-grid.ts';
 import { fromPortableCondition } from '../tasks/portable-condition.ts';
@@ -88,7 +89,13 @@ export class SpanMeasurer {
   }
 
   /** Ignores a span that starts outside the grid's time range. */
-  readonly addSpan: SpanVisitor = (scope, bytes, fields) => {
+  readonly addSpan: SpanVisitor = (scope, bytes, fields) => this.#add('span', scope, bytes, fields);
+
+  readonly addOrphan = ({ span, isFound }: Orphan): void =>
+    this.#add(isFound ? 'found record' : 'other record', ...span);
+
+  /** A log record without a span has no duration. Unless a search finds it, it adds its values, but is not counted. */
+  #add(kind: 'span' | 'found record' | 'other record', scope: BlockScope, bytes: Buffer, fields: SpanFields): void {
     const table = this.#table;
     const { grid } = table.plan;
     const { startNs, traceIdOffset } = fields;
@@ -96,25 +103,32 @@ export class SpanMeasurer {
     const step = findGridStep(grid, startNs);
     const paired = this.#pairing?.pair(scope, bytes, fields) ?? null;
     const isMatch = this.#pairing?.isMatch(scope, bytes, fields) ?? true;
+    const isCounted = isMatch && kind !== 'other record';
     if (isMatch) {
       const keyValues = this.#readKeys.map((read) => read(scope, bytes, fields));
-      const rows = table.openRows(keyValues, step);
-      table.addSpans(rows, 1, fields.statusCode === statusCode.error);
-      if (this.#durationPosition >= 0) table.addAmounts(rows, this.#durationPosition, [fields.durationNs]);
+      let rows = isCounted ? table.openRows(keyValues, step) : null;
+      if (rows !== null) table.addSpans(rows, 1, fields.statusCode === statusCode.error);
+      if (rows !== null && kind === 'span' && this.#durationPosition >= 0)
+        table.addAmounts(rows, this.#durationPosition, [fields.durationNs]);
       for (const [position, read] of this.#valueReaders.entries()) {
+        if (read === null && !isCounted) continue;
         const values =
           read === null
             ? [bytes.subarray(traceIdOffset, traceIdOffset + traceIdBytes)]
             : (read(scope, bytes, fields) ?? []).map((text) => Buffer.from(text));
-        if (values.length > 0) table.addValues(rows, position, values, 1);
+        if (values.length > 0)
+          table.addValues((rows ??= table.openRows(keyValues, step)), position, values, Number(isCounted));
       }
-      for (const [position, reader] of this.#amountReaders.entries())
-        if (paired === null && reader !== null) table.addAmounts(rows, position, reader.read(scope, bytes, fields));
+      for (const [position, reader] of this.#amountReaders.entries()) {
+        const amounts = paired === null && reader !== null ? reader.read(scope, bytes, fields) : [];
+        if (amounts.length > 0)
+          table.addAmounts((rows ??= table.openRows(keyValues, step)), position, amounts, isCounted);
+      }
     }
     let lastPosition = -1;
     for (const { position, keyValues, amounts } of paired ?? []) {
-      table.addAmounts(table.openRows(keyValues, step), position, amounts, isMatch && position !== lastPosition);
+      table.addAmounts(table.openRows(keyValues, step), position, amounts, isCounted && position !== lastPosition);
       lastPosition = position;
     }
-  };
+  }
 }

@@ -15,6 +15,7 @@ import { selectKeyRecords } from '../language/group-key.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../language/query-rewrites.ts';
 import { combineOperands, type SpanCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
+import { type OrphanSelection, scanOrphans } from '../records/orphan-scan.ts';
 import { DisputeFinder } from '../scan/disputed-versions.ts';
 import { computeCompleteFromMs } from '../rollups/rollups.ts';
 import { scanDistinctSpans } from '../scan/span-scan.ts';
@@ -37,6 +38,7 @@ import {
 } from './measure-plan.ts';
 import { MeasureSink } from './measure-sink.ts';
 import { MeasureTable } from './measure-table.ts';
+import { SpanMeasurer } from './span-measurer.ts';
 import { tabulateCost } from './tabulate-cost.ts';
 
 export interface TabulationRequest extends MeasureQuery {
@@ -84,8 +86,25 @@ export async function tabulateSpans(view: SearchOptions, query: TabulationReques
       releaseAndThrow(table),
     );
   }
-  tabulation.table.settle();
-  return tabulation;
+  const { table } = tabulation;
+  const orphanGaps = table.hasOverflowed ? [] : await addOrphans(view, query, table).catch(releaseAndThrow(table));
+  table.settle();
+  return { ...tabulation, gaps: mergeGaps(tabulation.gaps ?? [], orphanGaps) };
+}
+
+/** The keys do not select records, so that grouping changes no total. */
+export function toOrphanSelection({ traces, time }: MeasureQuery, plan: MeasurePlan): OrphanSelection {
+  const scannedTraces = plan.amountCondition === null ? traces : widenQuery(traces);
+  return { traces, scannedTraces, time, measuredRecords: selectMeasuredRecords({ ...plan, keys: [] }) };
+}
+
+function addOrphans(view: SearchOptions, query: MeasureQuery, table: MeasureTable): Promise<readonly Gap[]> {
+  const roots = createRootValues(table);
+  const condition = getPrimarySpanCondition(query.traces);
+  let measurer: SpanMeasurer | undefined;
+  return scanOrphans(markOmittedRecords(view, table), { ...toOrphanSelection(query, table.plan), roots }, (orphan) =>
+    (measurer ??= new SpanMeasurer(table, { condition, readRoot: roots?.read })).addOrphan(orphan),
+  );
 }
 
 const releaseAndThrow =

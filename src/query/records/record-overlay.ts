@@ -5,7 +5,7 @@
  *
  * The records themselves are read once a span needs them. For a few spans, or if all records exceed the memory limit,
  * they are found through the trace index. If even the first scan costs too much, every trace is looked up in that way.
- * Records without a span are ignored, because a scan counts spans.
+ * Records without a span are left to orphan-scan.ts.
  */
 import { QuorateError } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';

@@ -239,7 +239,7 @@ test('a negative number stays a number, text never becomes a formula, and times 
   expect(csv).toBe(`${column.join()}\r\n2025-06-01T09:00:00.000+09:00,-400,Café,'=cmd(),,till,2,false\r\n`);
 });
 
-test('a column reads log records, but OTLP has only the stored span', async () => {
+test('a column reads log records, and OTLP has them apart from the stored span', async () => {
   const { url } = client.node;
   await sendSpans(url, [createSpan('logged', 'notes')]);
   const record = {
@@ -252,26 +252,11 @@ test('a column reads log records, but OTLP has only the stored span', async () =
   await sendLogs(url, [{ ...record, values: { tip: 7 } }]);
   expect(listRows(await fetchFile(url, 'spans', { q: 'service:notes', column: 'tip' }))).toEqual(['7']);
   const otlp = await fetchFile(url, 'spans', { q: 'service:notes tip=7', format: 'otlp' });
-  expect([otlp.includes(deriveSpanId('notes logged')), otlp.includes('tip')]).toEqual([true, false]);
-});
-
-test('an OTLP export warns if it omits log records, on a node and through a gateway', async () => {
-  for (const { url } of [client.node, ...client.cells.nodes.slice(0, 1)]) {
-    await sendSpans(url, [createSpan('receipt', 'printer')]);
-    await sendLogs(url, [
-      { trace: 'receipt', span: 'printer receipt', timeNs: toNs(dayStartMs), eventName: 'printed' },
-    ]);
-  }
-  for (const url of [client.node.url, client.cells.url]) {
-    const readOutcome = (q: string, format = 'otlp') => readLines(buildUrl(url, 'spans', { q, format }));
-    expect(await readOutcome('service:printer')).toMatchObject({
-      rows: 1,
-      isComplete: true,
-      warnings: [expect.stringContaining('have log records')],
-    });
-    expect(await readOutcome('service:printer', 'csv')).toMatchObject({ warnings: [] });
-    expect(await readOutcome('service:till')).toMatchObject({ rows: 1, warnings: [] });
-  }
+  const lines = otlp.trim().split('\n');
+  expect(lines.map((line) => [line.includes(deriveSpanId('notes logged')), line.includes('tip')])).toEqual([
+    [true, false],
+    [true, true],
+  ]);
 });
 
 test('quorate import reads an OTLP export back', async () => {

@@ -12,7 +12,7 @@ let client: MetricClient;
 beforeAll(async () => {
   client = await MetricClient.start();
   const odd = Array.from({ length: copyCount }, () => createSpan({ trace: 'odd', id: 'odd', service: 'odd' })).map(
-    (span, n) => ({ ...span, startNs: span.startNs - BigInt(n) }),
+    (span, n) => ({ ...span, startNs: span.startNs - BigInt(1_000 * n) }),
   );
   // A few large records reach the limit of the join sooner than many small ones.
   const records = Array.from({ length: 10 }, (_, n) => ({

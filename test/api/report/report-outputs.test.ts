@@ -17,8 +17,6 @@ import { createStaleSnapshotError, LongQueryScheduler } from '../../../src/servi
 import { runCli } from '../../cli/run-quorate.ts';
 import { TestGateway } from '../../gateway/test-gateway.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
-import { sendLogs } from '../../support/json-logs.ts';
-import { sendSpans, toNs } from '../../support/json-spans.ts';
 import { fetchAggregate, overrideLimit, requestAggregate } from '../query/aggregate-client.ts';
 import { MetricClient } from '../tempo/metric-client.ts';
 import { buildUrl, createSpan, fetchExport, parseCsv, readSheet, toArray, toMap } from './report-client.ts';
@@ -195,43 +193,6 @@ describe.each(['node', 'gateway'] as const)('on a %s', (target) => {
       });
     },
   );
-});
-
-test('a record without a span is reported also if too many traces have records to match them all', async () => {
-  overrideLimit('orphanCheckTracesMax', 1);
-  const { url } = client.node;
-  const startMs = day.from - dayMs;
-  await sendSpans(url, [createSpan('own', 'tips', startMs, { tip: one }), createSpan('joined', 'tips', startMs)]);
-  const record = { service: 'tips', timeNs: toNs(startMs), eventName: 'tip', values: { tip: 1 } };
-  await sendLogs(
-    url,
-    ['own', 'joined', 'lost'].map((id) => ({ ...record, trace: id, span: id })),
-  );
-  const request = { measure: 'sum(tip)', from: startMs, to: day.from };
-  expect(await fetchAggregate(url, request)).toMatchObject({
-    total: { values: [2] },
-    warnings: [expect.stringContaining('in at least 1 trace,')],
-  });
-  expect((await fetchAggregate(url, { ...request, q: 'service:other' })).warnings).toEqual([]);
-});
-
-test('a report warns if it has skipped the records of traces whose spans have the amount too', async () => {
-  const { url } = client.node;
-  const startMs = day.from - 2 * dayMs;
-  const traces = ['first fee', 'second fee'];
-  await sendSpans(
-    url,
-    traces.map((id) => createSpan(id, 'fees', startMs, { fee: one })),
-  );
-  const record = { service: 'fees', timeNs: toNs(startMs), eventName: 'fee', values: { fee: 1 }, span: 'lost' };
-  await sendLogs(
-    url,
-    traces.map((trace) => ({ ...record, trace })),
-  );
-  const request = { measure: 'sum(fee)', from: startMs, to: startMs + hourMs };
-  expect((await fetchAggregate(url, request)).warnings).toEqual([expect.stringContaining('in 2 traces,')]);
-  overrideLimit('orphanCheckTracesMax', 1);
-  expect((await fetchAggregate(url, request)).warnings).toEqual([expect.stringContaining('not all records')]);
 });
 
 test('an export reports progress while it has no rows, although none of its queries does', async () => {

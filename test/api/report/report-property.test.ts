@@ -161,14 +161,15 @@ describe.each(sources)(`from $name (SEED=${testSeed})`, ({ getUrl, draws, parame
     const isInRange = ({ startMs }: { readonly startMs: number }): boolean => startMs >= fromMs && startMs < toMs;
     const selected = [...payments, logged].filter(isInRange);
     const readable = selected.filter(({ isOld }) => gap === undefined || !isOld);
+    const orphanIds = orphans
+      .filter(isInRange)
+      .map(({ span }) => (span === undefined ? 'f'.repeat(16) : deriveSpanId(span)));
     const request: AggregateParameters = { q: 'service:pay', from: fromMs, to: toMs, ...sourceParameters };
 
-    function checkVerdict({ isComplete, warnings }: Verdict, { readsAmounts = true } = {}): void {
+    function checkVerdict({ isComplete, warnings }: Verdict): void {
       if (gap === undefined) expect(isComplete).toBe(true);
       else if (readable.length < selected.length)
         expect([isComplete, warnings.join(' ')]).toEqual([false, expect.stringContaining(gap)]);
-      if (readsAmounts)
-        expect(warnings.some((text) => text.includes('without a stored span'))).toBe(orphans.some(isInRange));
     }
 
     /** `rows` are the start, the count and the hundredths of each group and step. */
@@ -177,14 +178,23 @@ describe.each(sources)(`from $name (SEED=${testSeed})`, ({ getUrl, draws, parame
       usedStepMs: number,
       { warnings }: Verdict,
     ): void {
-      const expected = Map.groupBy(readable, ({ startMs }) => startMs - ((startMs - fromMs) % usedStepMs));
+      // A record without a span adds its amount, but does not count.
+      const addends = [
+        ...readable.flatMap(({ startMs, key, amount }) =>
+          Array.from({ length: Math.max(1, key[2]) }, () => ({ startMs, count: 1, hundredths: amount[1] })),
+        ),
+        ...orphans.filter(isInRange).map(({ startMs }) => ({ startMs, count: 0, hundredths: 10_000 })),
+      ];
+      const expected = Map.groupBy(addends, ({ startMs }) => startMs - ((startMs - fromMs) % usedStepMs));
       const actual = Map.groupBy(
-        rows.filter(([, count]) => count > 0),
+        rows.filter(([, count, hundredths]) => count > 0 || hundredths !== 0),
         ([startMs]) => startMs,
       );
       const totals = Array.from(expected, ([startMs, members]) => {
-        const repeated = members.flatMap((member) => Array.from({ length: Math.max(1, member.key[2]) }, () => member));
-        return [startMs, [repeated.length, sum(repeated.map(({ amount }) => amount[1]))]] as const;
+        return [
+          startMs,
+          [sum(members.map(({ count }) => count)), sum(members.map(({ hundredths }) => hundredths))],
+        ] as const;
       });
       const sums = Array.from(
         actual,
@@ -198,11 +208,14 @@ describe.each(sources)(`from $name (SEED=${testSeed})`, ({ getUrl, draws, parame
       const file = await fetchExport(getUrl(), 'spans', { ...request, format, column: ['span_id', 'key', 'amount'] });
       const rows = file.table.filter(([id]) => !String(id).startsWith('INCOMPLETE'));
       expect(new Map(rows.map(([id, key]) => [id, key ?? '']))).toEqual(
-        new Map(readable.map(({ id, key }) => [deriveSpanId(id), key[1]])),
+        new Map([
+          ...readable.map(({ id, key }) => [deriveSpanId(id), key[1]] as const),
+          ...orphanIds.map((id) => [id, ''] as const),
+        ]),
       );
       const numbers = readable.filter(({ amount }) => amount[2] !== true);
       expect(sum(rows.map(([, , cell]) => toHundredths(cell, format)))).toBe(
-        sum(numbers.map(({ amount }) => amount[1])),
+        sum(numbers.map(({ amount }) => amount[1])) + 10_000 * orphanIds.length,
       );
       const countCells = (column: string, word: string): number =>
         sum(
@@ -219,9 +232,15 @@ describe.each(sources)(`from $name (SEED=${testSeed})`, ({ getUrl, draws, parame
 
     test('the spans in OTLP', async () => {
       const file = await fetchExport(getUrl(), 'spans', { ...request, format: 'otlp' });
-      const ids = Array.from(file.content.toString().matchAll(/"spanId":"(\w+)"/g), ([, id]) => id as string);
+      const lines = Object.groupBy(file.content.toString().split('\n'), (line) =>
+        line.startsWith('{"resourceLogs') ? 'logs' : 'spans',
+      );
+      expect((lines.logs ?? []).join().match(/"eventName"/g) ?? []).toHaveLength(
+        orphanIds.length + Number(readable.includes(logged)),
+      );
+      const ids = Array.from((lines.spans ?? []).join().matchAll(/"spanId":"(\w+)"/g), ([, id]) => id as string);
       expect(ids.toSorted()).toEqual(readable.map(({ id }) => deriveSpanId(id)).toSorted());
-      checkVerdict(file, { readsAmounts: false });
+      checkVerdict(file);
     });
 
     const grouping = { by: 'key', measure: ['count', 'sum(amount)'], step: stepMs };

@@ -5,12 +5,11 @@
  * both sources pass through one `CopyFilter`, and are joined with the log records of both. Elsewhere, the log is scanned
  * as usual. An entry that expires meanwhile is thus neither missed nor counted twice, provided that its file is read.
  */
-import type { RowQuery } from '../../../archive/archive-reader.ts';
 import { overlapsTime } from '../../../archive/file-list.ts';
 import { selectFiles } from '../../../archive/file-name.ts';
 import { badRequest } from '../../../common/errors.ts';
 import { limits } from '../../../common/limits.ts';
-import { nsPerMs, nsPerUs } from '../../../common/units.ts';
+import { nsPerUs } from '../../../common/units.ts';
 import { traceIdBytes } from '../../../otlp/constants.ts';
 import { RecordJoiner } from '../../../otlp/logs/record-joiner.ts';
 import { isRecordScope } from '../../../otlp/logs/stored-record.ts';
@@ -20,7 +19,6 @@ import { compileSpanCondition, type SpanMatcher } from '../../../query/filter/sp
 import { toStoredRecordCondition } from '../../../query/filter/stored-record-condition.ts';
 import { toTraceIdSet } from '../../../query/join/trace-table.ts';
 import { reportOmittedRecords } from '../../../query/records/joined-records.ts';
-import { everySpan, type SpanCondition } from '../../../query/language/query.ts';
 import { toRecordCondition, withoutRecordTests } from '../../../query/language/record-condition.ts';
 import type { ReadView } from '../../../query/read-view.ts';
 import { listRecordWindows } from '../../../query/records/record-windows.ts';
@@ -29,11 +27,10 @@ import type { SpanSink } from '../../../query/scan/span-sink.ts';
 import { type SpanSlice, type SpanVisitor, visitEachSpan } from '../../../query/spans/span-slice.ts';
 import { joinSpan } from '../../../query/spans/trace-spans.ts';
 import type { ColumnParams } from '../../../query/tasks/column-task.ts';
-import { toPortableCondition } from '../../../query/tasks/portable-condition.ts';
-import { allTime, intersectTimeRanges, type TimeRangeNs, toRecordTimeRange } from '../../../query/time/time-range.ts';
+import { allTime, intersectTimeRanges, type TimeRangeNs } from '../../../query/time/time-range.ts';
 import { computeFingerprint } from '../../../store/blocks/fingerprint.ts';
 import type { ArchivedFile } from '../../../store/log/archive-record.ts';
-import type { ArchiveRows } from './archive-rows.ts';
+import { type ArchiveRows, selectRecordFiles, toPrefilter } from './archive-rows.ts';
 import { CopyFilter, type RowHandler } from './copy-filter.ts';
 
 interface RowGroup {
@@ -46,14 +43,6 @@ interface RowGroup {
 const maxArchivedRanges = 32;
 /** The share of the progress that reading the start times takes. */
 const planningShare = 0.1;
-
-/** Returns the files of log records whose spans can start in the time range (rule S6). */
-export function selectRecordFiles(files: readonly ArchivedFile[], time: TimeRangeNs): ArchivedFile[] {
-  const recordTime = toRecordTimeRange(time);
-  return selectFiles(files, 'records').filter(
-    (file) => BigInt(file.lastMs) * nsPerMs >= recordTime.fromNs || overlapsTime(file, recordTime),
-  );
-}
 
 /** Runs one scan. */
 export class ArchiveScan {
@@ -156,17 +145,19 @@ export class ArchiveScan {
           { limit: 'archiveScanRecordBytesMax' },
         );
     };
-    const [storedRecords, ids] = [toStoredRecordCondition(records), new Set<string>()];
-    const matcher = compileSpanCondition(storedRecords);
+    const ids = new Set<string>();
+    const matcher = compileSpanCondition(toStoredRecordCondition(records));
     const addArchivedRecord: SpanVisitor = (scope, bytes, fields) => {
       if (!matcher.forScope(scope).matches(bytes, fields)) return;
       addRecord(scope, bytes, fields);
       ids.add(bytes.toString('latin1', fields.traceIdOffset, fields.traceIdOffset + traceIdBytes));
     };
-    const query = { time: allTime, condition: toPrefilter(storedRecords), joinedTraces: new Float64Array(0) };
-    for (const file of files)
-      for (let group = 0; !shouldStop(); group += 1)
-        if (!(await this.#rows.visitGroup({ ...query, file, group }, 'records', addArchivedRecord))) break;
+    await this.#rows.visitFiles(
+      files,
+      { contents: 'records', condition: records, time: allTime },
+      addArchivedRecord,
+      shouldStop,
+    );
     const scan = new SpanScan(this.#view, records, allTime, { contents: 'records' });
     for (const window of hasSpanFiles || ids.size > 0 ? listRecordWindows(this.#view, time) : [])
       if (!shouldStop()) await scan.visit(await scan.findCandidates(window), addRecord);
@@ -247,12 +238,6 @@ const narrowSink = (sink: SpanSink, time: TimeRangeNs): SpanSink => ({
 /** Lets a long query end its slice, or be canceled. */
 function* yieldOnce(): Generator<void, void, void> {
   yield;
-}
-
-/** The reading process cannot evaluate every condition. */
-function toPrefilter(condition: SpanCondition): RowQuery['condition'] {
-  const portable = toPortableCondition(condition);
-  return portable.isExact ? portable : toPortableCondition(everySpan);
 }
 
 /** The bounds include the versions in the log, which can start up to a microsecond apart. */

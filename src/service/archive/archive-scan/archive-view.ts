@@ -11,8 +11,8 @@ import type { TimeRangeNs } from '../../../query/time/time-range.ts';
 import type { RangeCoverage } from '../../range-coverage.ts';
 import { estimateArchiveScan } from '../archive-finder.ts';
 import { createStaleSnapshotError } from '../../views/long-query.ts';
-import { ArchiveRows } from './archive-rows.ts';
-import { ArchiveScan, selectRecordFiles } from './archive-scan.ts';
+import { ArchiveRows, selectRecordFiles } from './archive-rows.ts';
+import { ArchiveScan } from './archive-scan.ts';
 
 export interface ArchiveViewDeps {
   readonly archive: ReadableArchive | null;
@@ -39,30 +39,36 @@ export async function withArchive(view: ReadView, deps: ArchiveViewDeps): Promis
   );
   const visibleFiles = files.filter(({ name }) => !isHeldByOtherTenant(name, view.visibility.tenants));
   let gaps: readonly Gap[] = [];
+  const withRows = async <Result>(
+    time: TimeRangeNs,
+    scanView: ReadView,
+    read: (rows: ArchiveRows) => Promise<Result>,
+  ): Promise<Result> => {
+    const rows = new ArchiveRows(scanView, { reader: archive.reader, scanner, files: visibleFiles });
+    const result = await read(rows);
+    const [names, faults] = [new Set(files.map(({ name }) => name)), [...rows.faults.values()]];
+    await requireStillArchived(archive, files, faults).catch(() => {
+      throw createStaleSnapshotError('archive files expired or were rewritten');
+    });
+    const baseIndex = getBase()?.index ?? 0;
+    const lastReadIndex = files.reduce((index, { last }) => Math.max(index, last), 0);
+    const missedFiles = (await archive.files()).filter(
+      ({ name, first }) => first <= baseIndex && first > lastReadIndex && !names.has(name),
+    );
+    if (estimateArchiveScan(missedFiles, time).files > 0) throw createStaleSnapshotError('spans moved to the archive');
+    faults.push(...(await deps.findUnadoptedFaults(time)));
+    gaps = mergeGaps(gaps, toFaultGaps(view.visibility.maskFaults(faults)));
+    return result;
+  };
   return {
     ...view,
     findRangeGaps: (time, traces) => mergeGaps(deps.coverage.findGaps({ time, traces, files }), gaps),
     archive: {
       getRetainedFromMs: (time, traces) => deps.coverage.getRetainedFromMs({ time, traces, files }),
       mayHaveRecords: (time) => selectRecordFiles(visibleFiles, time).length > 0,
-      async scanSpans(selection, scanView, sink, isDone = () => false) {
-        const rows = new ArchiveRows(scanView, { reader: archive.reader, scanner, files: visibleFiles });
-        const end = await new ArchiveScan(rows, selection).run(sink, isDone);
-        const [names, faults] = [new Set(files.map(({ name }) => name)), [...rows.faults.values()]];
-        await requireStillArchived(archive, files, faults).catch(() => {
-          throw createStaleSnapshotError('archive files expired or were rewritten');
-        });
-        const baseIndex = getBase()?.index ?? 0;
-        const lastReadIndex = files.reduce((index, { last }) => Math.max(index, last), 0);
-        const missedFiles = (await archive.files()).filter(
-          ({ name, first }) => first <= baseIndex && first > lastReadIndex && !names.has(name),
-        );
-        if (estimateArchiveScan(missedFiles, selection.time).files > 0)
-          throw createStaleSnapshotError('spans moved to the archive');
-        faults.push(...(await deps.findUnadoptedFaults(selection.time)));
-        gaps = mergeGaps(gaps, toFaultGaps(view.visibility.maskFaults(faults)));
-        return end;
-      },
+      withRows,
+      scanSpans: (selection, scanView, sink, isDone = () => false) =>
+        withRows(selection.time, scanView, (rows) => new ArchiveScan(rows, selection).run(sink, isDone)),
     },
   };
 }
