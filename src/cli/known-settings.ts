@@ -33,8 +33,11 @@ const serverSettings = new Map<unknown, Settings>([
   ['gateway', gatewaySettings],
 ]);
 
-/** The manual uses these variables for other programs: Compose reads the image, and the Collector its token. */
-const foreignVariables = [toVariableName('image'), toVariableName('token')];
+/**
+ * Documented variables that are not settings. Compose reads the image, and the Collector its token. The previous release
+ * needs the window, so it remains in the environment during an upgrade and a rollback.
+ */
+const toleratedVariables = ['image', 'token', 'archive-trace-window'].map(toVariableName);
 
 /** Client commands often share a server's environment, so the variables of every command are known everywhere. */
 function listUnknownVariables(environment: Environment): string[] {
@@ -55,7 +58,7 @@ export function rejectDoubtfulVariables(environment: Environment, command: unkno
     .filter(([, { placeholder }]) => placeholder === '')
     .map(([name]) => toVariableName(name))
     .filter((variable) => isEmptyVariable(environment[variable] ?? 'false'));
-  const ownVariables = Object.entries(environment).filter(([name]) => !foreignVariables.includes(name));
+  const ownVariables = Object.entries(environment).filter(([name]) => !toleratedVariables.includes(name));
   const problems = [
     ...listUnknownVariables(Object.fromEntries(ownVariables)),
     ...emptyBooleans.map((variable) => `${variable} is empty. Set it to true or false.`),

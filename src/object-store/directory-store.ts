@@ -12,6 +12,7 @@ import { type ObjectStore, type LocalFile, markerKey, ObjectStoreError, type Sto
 
 /** The subdirectory for files that are still being written. */
 export const tempDirectoryName = 'unfinished';
+const contentDirectories = ['spans', 'logs'];
 
 export class DirectoryStore implements ObjectStore {
   readonly name: string;
@@ -30,6 +31,9 @@ export class DirectoryStore implements ObjectStore {
     return this.#withDiskErrors(async () => {
       await createPrivateDirectory(this.name);
       await this.#createDirectory(tempDirectoryName);
+      // The root may have become public since the last write to one of these.
+      const root = await stat(this.name);
+      for (const name of contentDirectories) await makeEntryPrivate(join(this.name, name), root);
       return this.#tempFiles.createPath();
     });
   }
@@ -85,7 +89,7 @@ export class DirectoryStore implements ObjectStore {
 
   async checkAvailable(): Promise<void> {
     const names = (await this.#withDiskErrors(async () => readdir(this.name).catch(ignoreNotFound))) ?? [];
-    if (![markerKey, 'spans', 'logs'].some((name) => names.includes(name)))
+    if (![markerKey, ...contentDirectories].some((name) => names.includes(name)))
       throw new ObjectStoreError(`${this.name} does not contain an archive: mount its disk or check --archive`);
   }
 

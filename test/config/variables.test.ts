@@ -25,6 +25,7 @@ describe.each(['start', 'gateway', 'dev'])('quorate %s', (command) => {
       QUORATE_N1_ENV_QUORATE_ID: 'n1',
       QUORATE_IMAGE: 'quorate',
       QUORATE_TOKEN: 'secret',
+      QUORATE_ARCHIVE_TRACE_WINDOW: '6h',
       QUORATE_BACKUP_KEEP: '35d',
       QUORATE_YES: '',
       QUORATE_UNUSED: '',

@@ -6,7 +6,19 @@ import { gatewaySettings } from '../../src/config/gateway-flags.ts';
 import { nodeSettings } from '../../src/config/node-flags.ts';
 
 /** Flags that the chart sets itself, so that they match its manifests. */
-const managedFlags = new Set(['id', 'data', 'cluster', 'join', 'http', 'grpc', 'peer', 'advertise', 'tls', 'peer-tls']);
+const managedFlags = new Set([
+  'check-settings',
+  'id',
+  'data',
+  'cluster',
+  'join',
+  'http',
+  'grpc',
+  'peer',
+  'advertise',
+  'tls',
+  'peer-tls',
+]);
 /** Includes `token-file`, because with --auth the preStop hook needs a token. */
 const nodeSettingNames = [...Object.keys(nodeSettings).filter((name) => !managedFlags.has(name)), 'token-file'];
 

@@ -8,7 +8,7 @@ import { buildOpenApiDocument } from '../../src/api/v1/openapi.ts';
 import { connectionSettings } from '../../src/config/client-flags.ts';
 import { gatewaySettings } from '../../src/config/gateway-flags.ts';
 import { credentialSettings } from '../../src/config/node-credentials.ts';
-import { flagGroups, nodeSettings, startSettings } from '../../src/config/node-flags.ts';
+import { flagGroups, startSettings } from '../../src/config/node-flags.ts';
 import type { Settings } from '../../src/config/settings.ts';
 import { limits, documentedLimits } from '../../src/common/limits.ts';
 import { renderChartSchema } from './chart-schema.ts';
@@ -53,7 +53,7 @@ ${groups.replaceAll(/^(?=.)/gm, '  ')}
 }
 
 function renderConfigurationPage(): string {
-  const [nodeFlags, commandFlags] = [listSharedFlags(nodeSettings), listSharedFlags(credentialSettings)];
+  const [nodeFlags, commandFlags] = [listSharedFlags(startSettings), listSharedFlags(credentialSettings)];
   const gatewayOnlyFlags = Object.keys(gatewaySettings).filter(
     (name) => ![...nodeFlags, ...commandFlags].includes(name),
   );
@@ -69,7 +69,7 @@ QUORATE_LOG_LEVEL=debug QUORATE_REDACT_CARDS=true quorate start --config /etc/qu
 \`\`\`
 
 - A flag takes precedence over its environment variable.
-- A node or gateway does not start with an unknown \`QUORATE_\` variable, which is usually a misspelled setting. It accepts the variables of other commands, those that Kubernetes and Docker set for a service named \`quorate\`, \`QUORATE_IMAGE\` and \`QUORATE_TOKEN\`. A node's variable on a gateway is ignored with a warning, and vice versa.
+- A node or gateway does not start with an unknown \`QUORATE_\` variable, which is usually a misspelled setting. It accepts the variables of other commands, those that Kubernetes and Docker set for a service named \`quorate\`, \`QUORATE_IMAGE\`, \`QUORATE_TOKEN\` and \`QUORATE_ARCHIVE_TRACE_WINDOW\`. A node's variable on a gateway is ignored with a warning, and vice versa.
 - An empty variable counts as unset. A node does not start if one of its boolean variables is empty: use \`true\` or \`false\`.
 - This page covers nodes and gateways. For other flags, see the [command reference](commands.md), or run \`quorate COMMAND --help\`.
 
