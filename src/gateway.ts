@@ -22,6 +22,7 @@ import type { Cell } from './gateway/cell.ts';
 import { CellAdmission } from './gateway/cell-admission.ts';
 import { CellPool } from './gateway/cells.ts';
 import { getUpstreamCredentials, createGatewayAuthorizer } from './gateway/credentials.ts';
+import { guardDeletions } from './gateway/deletion-guard.ts';
 import { closeUnauthorizedStreams } from './gateway/stream-authorization.ts';
 import { ExportSender } from './gateway/export-sender.ts';
 import { createStrictClient } from './gateway/federation/fan-out.ts';
@@ -154,6 +155,7 @@ export async function startGateway(
   };
   const httpServer = await createHttpServer(options, async (server) => {
     closeUnauthorizedStreams(server, options);
+    guardDeletions(server, cells);
     await server.register(signalProxy.routes);
     await server.register(zipkinIngestRoutes, { ...options, executor, prefix: '/zipkin' });
     const hasCellsFile = config.cells !== null;

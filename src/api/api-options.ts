@@ -88,7 +88,7 @@ export interface ApiOptions extends ServerOptions {
   >;
   /** The redaction flags of this node, or null if it has none. */
   readonly redaction: RedactionRules | null;
-  readonly ruleChecker: Pick<RuleChecker, 'listWarnings'>;
+  readonly ruleChecker: Pick<RuleChecker, 'assertEvaluable' | 'listSourceWarnings' | 'listWarnings'>;
   readonly checkQuery: QueryChecker;
   readonly executor: Executor;
   readonly json: JsonCodec;

@@ -78,17 +78,23 @@ export async function registerDataRoutes(server: FastifyInstance, options: Statu
   await server.register(holdRoutes, options);
   await server.register(proofRoutes, options);
   await server.register(backupRoutes, options);
-  await server.register(deletionRoutes, { ...options, deletionBackend: createNodeDeletionBackend(options) });
+  const deletionBackend = createNodeDeletionBackend({
+    ...options,
+    listSourceWarnings: (traces, client) => options.ruleChecker.listSourceWarnings({ traces }, client),
+  });
+  await server.register(deletionRoutes, { ...options, deletionBackend });
 }
 
 /** Registers the routes that only read traces. A gateway also serves these across several cells. */
 export async function registerReadRoutes(
   server: FastifyInstance,
-  options: Pick<ApiOptions, 'checkQuery' | 'clock' | 'executor' | 'json' | 'logger' | 'metrics' | 'prices'> & QueryDeps,
+  options: Pick<ApiOptions, 'checkQuery' | 'clock' | 'executor' | 'json' | 'logger' | 'metrics' | 'prices'> &
+    Partial<Pick<ApiOptions, 'redaction'>> &
+    QueryDeps,
 ): Promise<void> {
   checkQueryParameters(server);
   applyPreviousArchiveDefault(server);
-  checkSubmittedQueries(server, options.checkQuery);
+  checkSubmittedQueries(server, options);
   const readerFactory = new SpanReaderFactory(options);
   await server.register(traceRoutes, options);
   await server.register(searchRoutes, options);

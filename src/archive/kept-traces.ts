@@ -8,9 +8,8 @@
 import { defaultTenant } from '../common/tenants.ts';
 import { dayMs } from '../common/units.ts';
 import { requiresSpan } from '../query/language/implication.ts';
-import { parseQuery } from '../query/language/parse-query.ts';
-import { getPrimarySpanCondition } from '../query/language/query-rewrites.ts';
-import { everySpan, matchName, type SpanCondition, type TraceCondition } from '../query/language/query.ts';
+import { parseRecordedRule } from '../query/language/level-16-rules.ts';
+import { matchName, type SpanCondition, type TraceCondition } from '../query/language/query.ts';
 import type { TimeRangeNs } from '../query/time/time-range.ts';
 import type { LogBase, QueryRule } from '../raft/types.ts';
 import type { JournalEntry } from '../store/log/archive-journal.ts';
@@ -64,7 +63,7 @@ const listThinnedPeriods = memoizeByJournal((entries): readonly Period[] => {
       .filter(({ samplePpm }) => samplePpm === allPpm)
       .map((rule) => ({
         ...rule,
-        condition: rule.query === '' ? everySpan : getPrimarySpanCondition(parseQuery(rule.query, 'strict').traces),
+        condition: parseRecordedRule(rule.query),
       }));
     return { keep, unsampledRules, endMs: findEndMs(starts[position + 1]) };
   });

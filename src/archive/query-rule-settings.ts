@@ -1,5 +1,6 @@
 /** Records the rules of `--archive-rules` in the journal, finds them again, and reports their matches (rule J15). */
 import { dayMs } from '../common/units.ts';
+import { toLevel16Query } from '../query/language/level-16-rules.ts';
 import type { QueryRule } from '../raft/types.ts';
 import type { JournalEntry } from '../store/log/archive-journal.ts';
 import type { ArchivedFile, ArchiveSettings } from '../store/log/archive-record.ts';
@@ -33,7 +34,8 @@ export function findQueryRules(
   return rules;
 }
 
-export interface QueryRuleStatus extends QueryRule {
+/** Its `query` is ready for a search. */
+export interface QueryRuleStatus extends Omit<QueryRule, 'level16'> {
   /** The traces that matched in the last day of the archive. Null if the rule has not applied to a file yet. */
   readonly matchedTraces: number | null;
   /** Why the rule may keep no traces. */
@@ -56,4 +58,8 @@ export const describeQueryRules = (
   rules: readonly QueryRule[],
   files: readonly ArchivedFile[],
 ): Omit<QueryRuleStatus, 'warnings'>[] =>
-  rules.map((rule) => ({ ...rule, matchedTraces: sumRecentMatches(files).get(getQueryRuleKey(rule)) ?? null }));
+  rules.map((rule) => {
+    const { name, tenant, query, samplePpm, days } = rule;
+    const matchedTraces = sumRecentMatches(files).get(getQueryRuleKey(rule)) ?? null;
+    return { name, tenant, query: toLevel16Query(query), samplePpm, days, matchedTraces };
+  });

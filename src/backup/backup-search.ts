@@ -14,7 +14,7 @@ import { readTenant } from '../otlp/provenance.ts';
 import { describeRedaction } from '../otlp/redaction/recorded-redaction.ts';
 import { runSync } from '../platform/executor.ts';
 import { realCodec } from '../platform/real/codec.ts';
-import { compileSpanCondition } from '../query/filter/span-matcher.ts';
+import { compileSpanCondition, type SpanMatcher } from '../query/filter/span-matcher.ts';
 import { toStoredRecordCondition } from '../query/filter/stored-record-condition.ts';
 import { hasOnlySpanConditions } from '../query/language/query-rewrites.ts';
 import type { Query, SpanCondition, TraceCondition } from '../query/language/query.ts';
@@ -28,6 +28,7 @@ import { type BackupFile, openBackupFile, readFileBase } from '../recovery/backu
 import { mapAhead, readAhead } from '../recovery/read-ahead.ts';
 import { createGap } from '../service/deletion/gaps.ts';
 import { createJsonStringGap, listJsonProbes } from '../service/deletion/json-strings.ts';
+import { applyLogSources, createLogSourceGap } from '../service/deletion/log-sources.ts';
 import { DeletionSearchPlan } from '../service/deletion/search-plan.ts';
 import type { DeletionCriteria } from '../service/deletion/traces-to-delete.ts';
 import { canMissingDataPreventMatch } from '../service/partial-match.ts';
@@ -61,7 +62,7 @@ export interface BackupMatch {
 export function assertSearchable({ traces }: Query): void {
   if (!hasOnlySpanConditions(traces) || canMissingDataPreventMatch(traces))
     throw new BackupError(
-      'nothing was deleted, because --backup requires a condition on a single span, such as user.id=4711, whose attributes are neither negated nor prefixed with span., resource. or event.: a backup can have part of a trace',
+      'nothing was deleted, because --backup requires a condition on a single span, such as user.id=4711, whose attributes are neither negated, nor prefixed with span., resource. or event., nor named like a column such as failed: a backup can have part of a trace',
     );
 }
 
@@ -91,28 +92,30 @@ export async function searchBackup(
   };
   const candidates = new Set<Fingerprint>();
   const isCandidate = compileCandidateTest(includePlaceholderSpans(plan.possibleTraces));
-  const probes = listJsonProbes(options.query.traces).map((probe) => ({
-    ...probe,
-    matcher: compileSpanCondition(probe.spans),
-    traceIds: new Set<string>(),
+  const probes = listJsonProbes(options.query.traces).map(({ key, anyValue, tests }) => ({
+    hasKey: compileSpanCondition(anyValue),
+    tests: tests.map((spans) => ({ key, spans, traceIds: new Set<string>() })),
   }));
+  // A key is rarely inside JSON, so most of a long list of values is never compiled.
+  const matchers = new Map<SpanCondition, SpanMatcher>();
   await scan(files, 'searching', (block) =>
     runSync(
       visitBlockSpans(block, visibility.select('both'), (span) => {
         if (isCandidate(span)) candidates.add(computeFingerprint(span.bytes, span.fields.traceIdOffset));
         const { scope, bytes, fields } = span;
         if (fields.startNs < time.fromNs || fields.startNs > time.toNs) return;
-        for (const { matcher, traceIds } of probes)
-          if (traceIds.size <= limits.deletionTracesMax && matcher.forScope(scope).matches(bytes, fields))
-            traceIds.add(formatTraceKey(span));
+        for (const { hasKey, tests } of probes)
+          for (const { spans, traceIds } of hasKey.forScope(scope).matches(bytes, fields) ? tests : []) {
+            const matcher = matchers.getOrInsertComputed(spans, () => compileSpanCondition(spans));
+            if (traceIds.size <= limits.deletionTracesMax && matcher.forScope(scope).matches(bytes, fields))
+              traceIds.add(formatTraceKey(span));
+          }
       }),
     ),
   );
-  const [matches, checkUnknown, condition] = [
-    [] as BackupMatch[],
-    plan.createUnknownCheck(time),
-    includePlaceholderSpans(plan.query.traces),
-  ];
+  const matches: BackupMatch[] = [];
+  const checkUnknown = plan.createUnknownCheck(time);
+  let logSourceGap: DeletionGap | null = null;
   for (const pending = [...candidates]; pending.length > 0;) {
     const batch = new Set(pending.splice(0, candidatesPerPass));
     const traces = new Map<string, SpanSlice[]>();
@@ -131,28 +134,35 @@ export async function searchBackup(
       if (block.mayContainAny({ hasFingerprint: (trace) => batch.has(trace) }))
         runSync(visitSelectedTraces(block, visibility.select('both'), (trace) => batch.has(trace), collect));
     });
-    const tallies = new TraceTallies(condition, time, traces.size);
+    const tallies = new TraceTallies(applyLogSources(plan.query.traces, options), time, traces.size);
+    const sourceTallies = new TraceTallies(includePlaceholderSpans(plan.query.traces), time, traces.size);
     for (const [row, [key, slices]] of [...traces].entries()) {
       const [traceId, tenant, spans] = [
         key.slice(0, 2 * traceIdBytes),
         key.slice(2 * traceIdBytes),
         runSync(assembleTrace(slices)),
       ];
-      runSync(visitEachSpan(spans, (scope, bytes, fields) => tallies.add(row, scope, bytes, fields)));
+      for (const each of [tallies, sourceTallies])
+        runSync(visitEachSpan(spans, (scope, bytes, fields) => each.add(row, scope, bytes, fields)));
       if (tallies.isMatch(row))
         matches.push({ tenant, traceId, spans: tallies.countSpans(row), matching: tallies.countMatchingSpans(row) });
+      else if (sourceTallies.isMatch(row)) logSourceGap ??= createLogSourceGap(traceId);
       else runSync(checkUnknown(traceId, spans));
     }
   }
   const matchedKeys = new Set(matches.map(({ traceId, tenant }) => traceId + tenant));
-  const jsonGaps = probes.flatMap((probe) => {
-    const [missedKey] = probe.traceIds.difference(matchedKeys);
-    return missedKey === undefined ? [] : createJsonStringGap(probe, missedKey.slice(0, 2 * traceIdBytes));
-  });
+  const jsonGaps = probes
+    .flatMap(({ tests }) => tests)
+    .flatMap(({ key, spans, traceIds }) => {
+      const [missedKey] = traceIds.difference(matchedKeys);
+      return missedKey === undefined ? [] : createJsonStringGap(key, spans, missedKey.slice(0, 2 * traceIdBytes));
+    });
   return {
     matches,
     gaps: [
-      ...[...plan.gaps, ...jsonGaps].map((gap) => qualifyGap(gap, backup.location)),
+      ...[...plan.gaps, ...jsonGaps, ...(logSourceGap === null ? [] : [logSourceGap])].map((gap) =>
+        qualifyGap(gap, backup.location),
+      ),
       ...findFileGaps(corruptFiles, backup.location),
     ],
   };

@@ -213,8 +213,14 @@ export interface QueryRule {
   readonly name: string;
   /** `*` stands for all tenants. */
   readonly tenant: string;
-  /** A condition on one span, in the query language. Empty for all spans. */
+  /** A condition on one span, which `parseRecordedRule` reads. Empty for all spans. */
   readonly query: string;
+  /** What the same line of the file means below format level 17, if that differs. */
+  readonly level16?: {
+    readonly query: string;
+    /** Whether this rule matches every span that the other query does. */
+    readonly isIncluded: boolean;
+  };
   /** The share of the trace IDs, in parts per million. */
   readonly samplePpm: number;
   readonly days: number;

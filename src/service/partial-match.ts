@@ -35,7 +35,7 @@ export const dependsOnWholeTrace = (condition: TraceCondition): boolean =>
  * True if a match on any subset of a trace's spans implies a match on the whole trace. Otherwise a partial trace could
  * be a false match, and a deletion would remove a trace that the query excludes.
  */
-function isMonotoneCondition(condition: TraceCondition): boolean {
+export function isMonotoneCondition(condition: TraceCondition): boolean {
   switch (condition.kind) {
     case 'and':
     case 'or':

@@ -9,7 +9,7 @@ import { type FileContentKind, isHeldByOtherTenant, selectFiles } from '../archi
 import type { FileFault } from '../common/archive-faults.ts';
 import { QuorateError, toError } from '../common/errors.ts';
 import type { ArchiveScanEstimate } from '../common/api-types.ts';
-import { type Gap, listFaults, mergeGaps, toFaultGaps } from '../common/gaps.ts';
+import { type Gap, listFaults, mergeGaps, selectGaps, toFaultGaps } from '../common/gaps.ts';
 import { limits } from '../common/limits.ts';
 import { nsPerMsNumber } from '../common/units.ts';
 import { type AgentUsage, computeAgentUsage, type UsageRequest } from '../query/agents/agent-usage.ts';
@@ -17,7 +17,7 @@ import { type TraceComparison, type TraceComparisonRequest, compareTraces } from
 import { createNoArchiveError } from '../query/archive-support.ts';
 import type { Query, TraceCondition } from '../query/language/query.ts';
 import type { ReadView, TraceFinder } from '../query/read-view.ts';
-import { PartialTraceFilter } from '../query/search/partial-traces.ts';
+import { type ExpirySource, PartialTraceFilter } from '../query/search/partial-traces.ts';
 import { createMatchTest } from '../query/search/match-test.ts';
 import {
   createFirstPosition,
@@ -59,7 +59,9 @@ export interface SearchPageRequest {
   readonly timeBudgetMs: number;
   /** Receives the spans of each matching trace before it is returned. See `SearchOptions`. */
   readonly visit?: NonNullable<SearchOptions['visit']>;
-  /** Judges a partly expired trace by its remaining spans, as a deletion does, instead of omitting it. */
+  /** Receives each partly expired trace that is omitted, because its remaining spans do not decide the query. */
+  readonly onUndecided?: (traceId: string) => void;
+  /** Judges such a trace by its remaining spans instead. */
   readonly includesPartialTraces?: boolean;
   /** If present, the archive is searched too, and this signal aborts the search when the client disconnects. */
   readonly archive?: AbortSignal;
@@ -115,6 +117,8 @@ interface ArchivePageState {
   readonly archivedIds: Set<string>;
   /** The files that could not be read, by name. */
   readonly skipped: Map<string, FileFault>;
+  /** By trace ID, the gaps of the traces that have lost spans from both the log and the archive. */
+  readonly expiryGaps: Map<string, readonly Gap[]>;
 }
 
 interface ArchiveSourceOptions {
@@ -367,7 +371,12 @@ export class SearchService {
   }
 
   async #createArchiveState(): Promise<ArchivePageState> {
-    return { files: await this.#listFilesBeforeLog(), archivedIds: new Set(), skipped: new Map() };
+    return {
+      files: await this.#listFilesBeforeLog(),
+      archivedIds: new Set(),
+      skipped: new Map(),
+      expiryGaps: new Map(),
+    };
   }
 
   /**
@@ -392,7 +401,7 @@ export class SearchService {
   /** Adapts the archive to the search engine's interface for remote sources. */
   #createArchiveSource(
     traces: TraceCondition,
-    { files, archivedIds, skipped }: ArchivePageState,
+    { files, archivedIds, skipped, expiryGaps }: ArchivePageState,
     { snapshot, signal, isOmitted }: ArchiveSourceOptions,
   ): Pick<SearchOptions, 'remote'> {
     const { archive, readCombinedTrace } = this.#archiveDeps;
@@ -403,6 +412,8 @@ export class SearchService {
       const { slices, isArchived, gaps } = await readCombinedTrace(traceId, options);
       const skippedFiles = listFaults(gaps);
       if (isArchived) archivedIds.add(traceId.toHex());
+      const losses = selectGaps(gaps, 'expired', 'expiry-unknown', 'lost');
+      if (losses.length > 0) expiryGaps.set(traceId.toHex(), losses);
       for (const fault of skippedFiles) skipped.set(fault.name, fault);
       return skippedFiles.length === 0 || canMatchPartialTrace(traces, slices, skippedFiles) ? slices : [];
     };
@@ -438,8 +449,11 @@ export class SearchService {
         request.omitsLogMatches === true
           ? createMatchTest(criteria, { ...view, partialTraces: createPartialTraceFilter(view) })
           : undefined;
-      const omitsPartialTraces = request.archive === undefined && request.includesPartialTraces !== true;
-      const partialTraces = omitsPartialTraces ? createPartialTraceFilter(view) : undefined;
+      const expiry = archiveState ? toExpirySource(archiveState) : view.expiry;
+      const partialTraces =
+        request.includesPartialTraces === true
+          ? undefined
+          : expiry && new PartialTraceFilter(expiry, request.onUndecided);
       const results = search(
         { ...criteria, limit: request.limit, after: continuation?.position ?? null },
         {
@@ -486,6 +500,11 @@ export function toPageTokens(
   if (isRestartable !== true) return { next };
   return { next, createRestartToken: () => encodeToken(createFirstPosition(criteria)) };
 }
+
+/** A search reads each trace before it asks for its gaps. */
+const toExpirySource = ({ expiryGaps }: ArchivePageState): ExpirySource => ({
+  findGaps: async (traceId) => expiryGaps.get(traceId.toHex()) ?? [],
+});
 
 /** Sets `isArchived` on each trace whose ID is in `archivedIds` when it is yielded. */
 export async function* markArchived(results: SearchResults, archivedIds: ReadonlySet<string>): SearchResults {

@@ -64,7 +64,7 @@ export class ProxiedCell {
     archive: ArchiveConfig | null,
     redaction: RedactionRules | null = null,
   ): Promise<ProxiedCell> {
-    const cell = new ProxiedCell(name, await TestNode.start({ archive, redaction, archiveMarginMs: 500 }));
+    const cell = new ProxiedCell(name, await TestNode.start({ archive, redaction, logs: 'all', archiveMarginMs: 500 }));
     await once(cell.#proxy.listen(0, '127.0.0.1'), 'listening');
     if (archive !== null)
       await eventually('the archive to begin', async () =>

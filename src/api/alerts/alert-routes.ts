@@ -36,7 +36,7 @@ export async function alertRoutes(
   });
   serve(routes.testAlerts, async ({ body, query, nowMs, principal }, reply) => {
     void reply.header('quorate-node', store.id);
-    const { rules, implicitTenantRules, warnings = [] } = await parseRules(body, principal);
+    const { rules, implicitTenantRules, warnings = [] } = await parseRules(body, principal, ruleChecker);
     const listWarnings = (rule: AlertRule): string[] => [
       ...warnings,
       ...(implicitTenantRules.has(rule) && rule.tenant !== defaultTenant
@@ -73,12 +73,18 @@ function addWarnings<Result extends RuleIdentity & { readonly warnings: readonly
   });
 }
 
-async function parseRules(content: string, { tenants }: Principal): Promise<RulesFile> {
+async function parseRules(
+  content: string,
+  { tenants }: Principal,
+  ruleChecker: ApiOptions['ruleChecker'],
+): Promise<RulesFile> {
   // Loaded on demand, because the YAML parser would slow the start of every node.
   const { parseRulesFile } = await import('./rules-file.ts');
   const [implicitTenant] = tenants?.size === 1 ? tenants : [defaultTenant];
   try {
-    return parseRulesFile(content, implicitTenant);
+    const file = parseRulesFile(content, implicitTenant);
+    for (const rule of file.rules) ruleChecker.assertEvaluable(rule);
+    return file;
   } catch (error) {
     throw badRequest(toError(error).message);
   }

@@ -49,6 +49,7 @@ export async function openAlerting(rulesPath: string, config: NodeConfig, deps: 
   };
   const getRuleSet = await watch('alert-rules', rulesPath, (content, warn) => {
     const ruleSet = parseRulesFile(content);
+    for (const rule of ruleSet.rules) deps.ruleChecker.assertEvaluable(rule);
     for (const warning of ruleSet.warnings ?? []) warn(warning);
     for (const rule of ruleSet.rules) {
       const warnings = deps.ruleChecker.listWarnings(rule);

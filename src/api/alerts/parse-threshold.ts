@@ -1,6 +1,5 @@
 /** Parses the condition of a threshold rule, such as `error_rate > 5%` or `p99 >= 300ms`. */
 import { getMeasureUnit, type MeasureUnit, parseMeasure } from '../../common/measures.ts';
-import { toStrictKey } from '../../query/language/group-key.ts';
 import { everySpan } from '../../query/language/query.ts';
 import { planMeasures } from '../../query/measure/measure-plan.ts';
 import type { Threshold } from '../../service/alerts/alert-rule.ts';
@@ -11,8 +10,7 @@ const nsByUnit = { ns: 1, us: 1e3, µs: 1e3, ms: 1e6, s: 1e9, m: 60e9, min: 60e9
 export function parseThreshold(condition: string): Threshold {
   const [, left, operator, right = ''] = /^(.+)([<>]=?)([^<>]+)$/.exec(condition) ?? [];
   if (left === undefined) throw new Error('use a measure, one of > >= < <=, and a value, as in `error_rate > 5%`');
-  const parsed = parseMeasure(left);
-  const measure = parsed.kind === 'distinct' ? { ...parsed, operand: toStrictKey(parsed.operand) } : parsed;
+  const measure = parseMeasure(left);
   // Planning rejects an operand that cannot be measured.
   planMeasures({ traces: { kind: 'some', spans: everySpan }, time: { fromNs: 0n, toNs: 1n }, measures: [measure] });
   const bound =

@@ -10,6 +10,7 @@ import { parseCount, parseDurationMs, parseUrl } from '../../config/flag-values.
 import { InvalidValue } from '../../config/settings.ts';
 import { sha256Hex } from '../../platform/digest.ts';
 import { toCallSelection } from '../../query/agents/agent-usage.ts';
+import { toLevel16Key, toLevel16Query } from '../../query/language/level-16-rules.ts';
 import { parseQuery } from '../../query/language/parse-query.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
 import {
@@ -50,7 +51,7 @@ function readRuleSet(value: unknown, implicitTenant: string): RulesFile {
   const implicitTenantRules = new Set<AlertRule>();
   for (const [index, item] of items.entries()) {
     const fields = new Mapping(item, ['rules', index], 'a rule must have keys such as `alert` and `query`');
-    const rule = readRule(fields, implicitTenant);
+    const rule = addLevel16Rule(readRule(fields, implicitTenant));
     if (rules.has(getRuleKey(rule))) throw fields.createError('alert', `another rule is already named ${rule.alert}`);
     rules.set(getRuleKey(rule), rule);
     if (!('tenant' in fields.values)) implicitTenantRules.add(rule);
@@ -103,6 +104,16 @@ function readRule(fields: Mapping, implicitTenant: string): AlertRule {
     minCount: fields.read('min_count', (text) => parseCount(text, { min: 1, max: 1e9 }), '1'),
     by: readGroupKeys(fields, threshold, common.labels),
   };
+}
+
+function addLevel16Rule(rule: AlertRule): AlertRule {
+  const query = toLevel16Query(rule.query);
+  let level16 = query === rule.query ? rule : { ...rule, traces: parseQuery(query).traces };
+  if (level16.kind === 'threshold' && level16.measure.kind === 'distinct') {
+    const operand = toLevel16Key(level16.measure.operand);
+    if (operand !== level16.measure.operand) level16 = { ...level16, measure: { ...level16.measure, operand } };
+  }
+  return level16 === rule ? rule : { ...rule, level16: { ...level16, isLevel16: true } };
 }
 
 /** Accepts a list, or a single key. */
@@ -164,7 +175,7 @@ function parseRuleQuery(text: string): TraceCondition {
   // YAML keeps these quotes, so the rule would search for its own text.
   if (/^[\u2018\u201C].*[\u2019\u201D]$/s.test(text))
     throw new Error('replace the typographic quotes with single quotes');
-  const { traces, lastMs } = parseQuery(text, 'strict');
+  const { traces, lastMs } = parseQuery(text);
   if (lastMs !== null) throw new Error('a rule cannot use `last:`. Use `after` or `window` instead');
   return traces;
 }

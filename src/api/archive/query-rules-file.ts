@@ -10,13 +10,14 @@ import { findAmbiguousMinutes, parseRetentionMs } from '../../config/flag-values
 import type { NodeConfig } from '../../config/node-config.ts';
 import { createInvalidFileError, InvalidValue } from '../../config/settings.ts';
 import { decodeTextFile } from '../../platform/text-file.ts';
-import { formatStrictQuery } from '../../query/language/format-query.ts';
+import { formatRecordedRule, parseRecordedRule, toLevel16Query } from '../../query/language/level-16-rules.ts';
 import { parseQuery } from '../../query/language/parse-query.ts';
-import type { LeafCondition } from '../../query/language/query.ts';
+import { type LeafCondition, negateIf } from '../../query/language/query.ts';
 import type { QueryRule } from '../../raft/types.ts';
 import { findKeepDays } from '../../store/log/keep-rules.ts';
 import { listRedactionWarnings } from '../alerts/warnings/redaction-warnings.ts';
 import { canMatchAll, listLiterals } from '../alerts/warnings/satisfiability.ts';
+import { rejectHashedComparisons } from '../query/hashed-comparisons.ts';
 import { FieldError, Mapping, parseYamlFile } from '../yaml-file.ts';
 
 export interface QueryRulesConfig extends Pick<NodeConfig, 'redaction' | 'retention'> {
@@ -32,6 +33,8 @@ const allowedKinds: ReadonlySet<LeafCondition['kind']> = new Set([
   'writer',
   'span-kind',
   'status',
+  'status-message',
+  'span-id',
   'root',
   'duration',
   'attribute',
@@ -83,7 +86,7 @@ function readRule(fields: Mapping, { archive, retention, redaction }: QueryRules
   const rule = {
     name: fields.read('name', parseName),
     tenant: fields.read('tenant', parseTenant, defaultTenant),
-    query: 'query' in fields.values ? fields.read('query', (text) => normalizeQuery(text, redaction)) : '',
+    ...('query' in fields.values ? fields.read('query', (text) => normalizeQuery(text, redaction)) : { query: '' }),
     samplePpm: fields.read('sample', parseSamplePpm, '100%'),
     days: fields.read('keep', parseDays),
   };
@@ -121,9 +124,9 @@ function parseSamplePpm(text: string): number | InvalidValue {
   return ppm > 0 && ppm <= allPpm ? ppm : new InvalidValue('is not a percentage from 0.0001% to 100%');
 }
 
-function normalizeQuery(text: string, redaction: NodeConfig['redaction']): string {
+function normalizeQuery(text: string, redaction: NodeConfig['redaction']): Pick<QueryRule, 'query' | 'level16'> {
   if (text === '') throw new Error('it is empty: omit the key to sample all traces');
-  const query = parseQuery(text, 'strict');
+  const query = parseQuery(text);
   const { traces, lastMs } = query;
   if (traces.kind !== 'some' || lastMs !== null)
     throw new Error('it must be a condition on a single span, without `last:`, `trace>` or several `{...}` groups');
@@ -131,12 +134,17 @@ function normalizeQuery(text: string, redaction: NodeConfig['redaction']): strin
     const isKeyword = condition.kind === 'attribute' && (condition.key === null || !text.includes(condition.key));
     if (!allowedKinds.has(condition.kind) || isKeyword || ('test' in condition && condition.test.kind === 'pattern'))
       throw new Error(
-        'it can test only the service, operation, version, writer, kind, status, duration, `root` and named attributes, without patterns, `text:` or the keywords for AI agents',
+        'it can test only the service, operation, version, writer, kind, status, status message, span ID, duration, `root` and named attributes, without patterns, `text:` or the keywords for AI agents',
       );
   }
   if (!canMatchAll([traces.spans])) throw new Error('its conditions contradict each other: join them with `or`');
   if (/\$\{|\{\{/.test(text)) throw new Error('it contains a variable or template, which Quorate does not expand');
+  rejectHashedComparisons({ traces }, redaction);
   const [warning] = redaction === null ? [] : listRedactionWarnings({ traces }, redaction, 'rule');
   if (warning !== undefined) throw new Error(warning);
-  return formatStrictQuery(query);
+  const recorded = formatRecordedRule(query);
+  const recordedAtLevel16 = formatRecordedRule(parseQuery(toLevel16Query(text)));
+  if (recorded === recordedAtLevel16) return { query: recorded };
+  const isIncluded = !canMatchAll([parseRecordedRule(recordedAtLevel16), negateIf(true, traces.spans)]);
+  return { query: recorded, level16: { query: recordedAtLevel16, isIncluded } };
 }

@@ -10,7 +10,7 @@ import type { DeletionPreviewChunk, DeletionPreview, DeletionResult } from '../.
 import type { ApiOptions } from '../api-options.ts';
 import { ndjsonContentType, sendStream, onCancel } from '../http/streaming.ts';
 import type { DeletionBackend } from '../../service/deletion/deletion-backend.ts';
-import { canAccessRoute, createRouter } from '../v1/route.ts';
+import { canAccessRoute, createRouter, type QueryParameters } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
 import { canSeeBackupDestinations } from '../admin/backup-routes.ts';
 import { traceIdBytes } from '../../otlp/constants.ts';
@@ -21,7 +21,10 @@ import {
   resolveDeletion,
   pickTotals,
 } from '../../service/deletion/deletion-resolver.ts';
+import type { DeletionCriteria } from '../../service/deletion/traces-to-delete.ts';
 import type { Principal } from '../auth/authorizer.ts';
+import type { WrittenCriteria } from '../parameters/deletion-request.ts';
+import { rejectDoubtfulCondition } from './doubtful-conditions.ts';
 
 export async function deletionRoutes(
   server: FastifyInstance,
@@ -41,7 +44,8 @@ export async function deletionRoutes(
     seesBackupDestinations: await canSeeBackupDestinations(authorizer, request),
   });
 
-  serve(routes.previewDeletion, async ({ body: selection, request }, reply) => {
+  serve(routes.previewDeletion, async ({ body, query, request }, reply) => {
+    const selection = applyOptions(body, query);
     const batches = accumulateMatches(deletionBackend.find(selection, request.principal, createCancelSignal(reply)));
     const recordTotals = (preview: DeletionPreview): DeletionPreview => {
       const totals = pickTotals(preview);
@@ -61,7 +65,7 @@ export async function deletionRoutes(
     const { gaps, found, ...resolvedDeletion }: ResolvedDeletion =
       body instanceof Uint8Array
         ? { traceIds: body, spans: query.spans, ticket: query.ticket, gaps: [] }
-        : await resolveDeletion(body, (selection) =>
+        : await resolveDeletion({ ...body, selection: applyOptions(body.selection, query) }, (selection) =>
             deletionBackend.find(selection, principal, createCancelSignal(reply)),
           );
     const traceCount = resolvedDeletion.traceIds.length / traceIdBytes;
@@ -107,6 +111,15 @@ export async function deletionRoutes(
       `deletion ${deletionNumber} exists in more than one cell: list deletions with GET /api/v1/deletions, or query a node directly`,
     );
   });
+}
+
+/** Throws `bad-request` if the condition is doubtful. */
+function applyOptions(
+  { where, ...criteria }: WrittenCriteria,
+  { logSources, verbatim }: QueryParameters<typeof routes.previewDeletion>,
+): DeletionCriteria {
+  if (!verbatim) rejectDoubtfulCondition(where);
+  return { ...criteria, includesLogSources: logSources };
 }
 
 function createCancelSignal(reply: FastifyReply): AbortSignal {

@@ -17,15 +17,16 @@ import type { ApiOptions } from '../api-options.ts';
 import { getObjectArrayField, getObjectField, getStringField } from '../json/json-fields.ts';
 import { decodeRequest } from '../otlp/grpc-framing.ts';
 import { type OpenedTrace, openTraces, FullTraceReader } from '../query/full-trace-reader.ts';
+import { rejectHashedComparisons } from '../query/hashed-comparisons.ts';
 import { jaegerResponses, jaegerRequests } from './grpc-messages.ts';
-import { findJaegerSummaries, findJaegerTraces, type JaegerSearch } from './search.ts';
+import { buildJaegerCondition, findJaegerSummaries, findJaegerTraces, type JaegerSearch } from './search.ts';
 import { JaegerListings } from './listings.ts';
 import { splitSharedSpanIds } from './shared-span-ids.ts';
 import { toJaegerSummaryJson } from './summaries.ts';
 import { extractJaegerTraceId, parseJaegerTraceId } from './trace-id.ts';
 import { warningsAttribute } from './v1-span.ts';
 
-export type JaegerDeps = Pick<ApiOptions, 'clock' | 'executor'>;
+export type JaegerDeps = Pick<ApiOptions, 'clock' | 'executor'> & Partial<Pick<ApiOptions, 'redaction'>>;
 
 /** Handles one request and yields its response messages. May throw a `QuorateError` before the first message. */
 export type JaegerMethod = (
@@ -82,8 +83,8 @@ export const jaegerMethods: ReadonlyMap<string, JaegerMethod> = new Map(
       jaegerRequests.storageSearch,
       jaegerResponses.storageSummaries,
     ),
-    [`${storagePackage}.TraceReader/FindTraceIDs`]: async function* (request, reads, { clock, reportGaps }) {
-      const search = parseSearch(request, jaegerRequests.storageSearch, clock.nowMs());
+    [`${storagePackage}.TraceReader/FindTraceIDs`]: async function* (request, reads, { reportGaps, ...deps }) {
+      const search = parseSearch(request, jaegerRequests.storageSearch, deps);
       const result = await findJaegerSummaries(reads.searches, search);
       reportGaps(result.gaps);
       yield writeObject(jaegerResponses.traceIds, {
@@ -135,8 +136,8 @@ export function describeJaegerCall(path: string, request: Uint8Array): Record<st
 }
 
 function createFindSummariesMethod(requestSchema: MessageSchema, responseSchema: MessageSchema): JaegerMethod {
-  return async function* (request, reads, { clock, reportGaps }) {
-    const result = await findJaegerSummaries(reads.searches, parseSearch(request, requestSchema, clock.nowMs()));
+  return async function* (request, reads, { reportGaps, ...deps }) {
+    const result = await findJaegerSummaries(reads.searches, parseSearch(request, requestSchema, deps));
     reportGaps(result.gaps);
     yield writeObject(responseSchema, { summaries: result.traces.map(toJaegerSummaryJson) });
   };
@@ -147,7 +148,7 @@ function createFindTracesMethod(schema: MessageSchema): JaegerMethod {
     const isRaw =
       schema === jaegerRequests.storageSearch ||
       getObjectField(decodeRequest(schema, request), 'query')['rawTraces'] === true;
-    const result = await findJaegerTraces(reads, parseSearch(request, schema, deps.clock.nowMs()));
+    const result = await findJaegerTraces(reads, parseSearch(request, schema, deps));
     deps.reportGaps(result.gaps);
     yield* streamTraceMessages(result.traces, isRaw, deps);
   };
@@ -170,7 +171,7 @@ async function* streamTraceMessages(
   }
 }
 
-function parseSearch(request: Uint8Array, schema: MessageSchema, nowMs: number): JaegerSearch {
+function parseSearch(request: Uint8Array, schema: MessageSchema, { clock, redaction }: JaegerDeps): JaegerSearch {
   const message = decodeRequest(schema, request);
   if (message['query'] === undefined) throw badRequest('query is required');
   const query = getObjectField(message, 'query');
@@ -179,17 +180,19 @@ function parseSearch(request: Uint8Array, schema: MessageSchema, nowMs: number):
   const [fromNs, toNs] = [getTimeFieldNs(query, 'startTimeMin'), getTimeFieldNs(query, 'startTimeMax')];
   if (schema === jaegerRequests.querySearch && (fromNs === null || toNs === null))
     throw badRequest('start_time_min and start_time_max are required');
-  return {
+  const search: JaegerSearch = {
     isV1: false,
     service: getStringField(query, 'serviceName') || null,
     operation: getStringField(query, 'operationName') || null,
     minDurationNs: getTimeFieldNs(query, 'durationMin'),
     maxDurationNs: getTimeFieldNs(query, 'durationMax'),
     tags: parseTags(query),
-    time: { fromNs: fromNs ?? 0n, toNs: toNs ?? BigInt(Math.floor(nowMs + 60_000)) * nsPerMs },
+    time: { fromNs: fromNs ?? 0n, toNs: toNs ?? BigInt(Math.floor(clock.nowMs() + 60_000)) * nsPerMs },
     hasStart: fromNs !== null,
     limit: Math.max(0, Number(query['searchDepth'] ?? 0)) || defaultSearchDepth,
   };
+  rejectHashedComparisons({ traces: buildJaegerCondition(search) }, redaction);
+  return search;
 }
 
 const parseTraceIds = (request: Uint8Array): string[] =>

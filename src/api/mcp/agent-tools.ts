@@ -16,6 +16,7 @@ import { createSingleStep, createStepsWithin, computeCoveringStepMs } from '../.
 import { allTime } from '../../query/time/time-range.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import { noPrices } from '../prices/prices.ts';
+import type { QueryInputs } from '../alerts/warnings/rule-inputs.ts';
 import { parseQueryParameter } from '../parameters/query-parameter.ts';
 import type { TraceSpanReader } from '../query/span-reader.ts';
 import { parseRange } from '../parameters/time-range.ts';
@@ -36,6 +37,7 @@ const maxConversationBytes = 256 * 1024 * 1024;
 interface AgentToolDeps extends Pick<McpOptions, 'clock' | 'executor' | 'prices'> {
   readonly addTool: AddTool;
   readonly reads: TraceReadApi;
+  readonly checkQuery: (inputs: QueryInputs) => Promise<readonly string[]>;
   /** Rejects if the trace does not exist. */
   readonly loadTrace: (traceId: string, reader: TraceSpanReader) => Promise<LoadedTrace>;
 }
@@ -45,12 +47,21 @@ const buildConversationCondition = (id: string): TraceCondition => ({
   spans: buildAgentCondition('conversation', { kind: 'equals', text: id, isString: !mayBeNonString(id) }),
 });
 
-export function addAgentTools({ addTool, reads, loadTrace, clock, executor, prices = noPrices }: AgentToolDeps): void {
+export function addAgentTools({
+  addTool,
+  reads,
+  checkQuery,
+  loadTrace,
+  clock,
+  executor,
+  prices = noPrices,
+}: AgentToolDeps): void {
   const estimateCost = prices.computeCost.bind(prices);
 
   /** Finds the most recent traces of a conversation, and returns their IDs from oldest to newest. */
   const findConversationTraces = async (id: string): Promise<{ readonly ids: string[]; readonly notes: string[] }> => {
     const query = { traces: buildConversationCondition(id), lastMs: null };
+    const warnings = await checkQuery(query);
     const request = { query, time: allTime, limit: maxTraces, after: null, timeBudgetMs: limits.searchStreamMs };
     const readPage = async (after: string | null) => {
       const pageRequest = { ...request, after };
@@ -64,7 +75,7 @@ export function addAgentTools({ addTool, reads, loadTrace, clock, executor, pric
     const coverageNote =
       pageEnd.searchedToNs === null ? '' : `Only spans after ${formatIsoTime(pageEnd.searchedToNs)} were searched. `;
     const continuationHint = `${coverageNote}To continue, call find_traces with the query ${formatQuery(query)} and after=${pageEnd.next}, then call read_conversation with a traceId.`;
-    const gapNotes = describeGaps([...gaps, ...pageEnd.gaps], 'time range');
+    const gapNotes = [...describeGaps([...gaps, ...pageEnd.gaps], 'time range'), ...warnings];
     if (traces.length === 0) {
       const nowMs = clock.nowMs();
       const explanation =

@@ -104,11 +104,11 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
         return result;
       };
       try {
-        const text = await handler(args, reader, noteGaps);
         const { query } = args as { readonly query?: unknown };
         // An aggregation reports them itself, together with those of its measures and keys.
         const needsCheck = typeof query === 'string' && !('measures' in shape);
         const warnings = needsCheck ? await options.checkQuery(parseQueryParameter(query), access) : [];
+        const text = await handler(args, reader, noteGaps);
         return toTextResult([text, ...describeGaps(gaps, 'time range'), ...warnings].join('\n'));
       } catch (error) {
         const { message, details: errorDetails } = asQuorateError(error, logger);
@@ -423,7 +423,7 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
     },
   );
 
-  addAgentTools({ ...options, addTool, reads, loadTrace });
+  addAgentTools({ ...options, addTool, reads, loadTrace, checkQuery: (inputs) => options.checkQuery(inputs, access) });
 
   const readTurnSteps = async (spans: readonly DecodedSpan[]): Promise<TurnStep[]> => [
     ...toTurnSteps(spans, (await executor.run(new ConversationReader().readSteps(spans))).steps),

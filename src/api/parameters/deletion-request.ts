@@ -1,5 +1,6 @@
 /** Parses deletion requests. */
 import { badRequest } from '../../common/errors.ts';
+import { maxTimestampNs } from '../../query/time/time-range.ts';
 import type { DeletionCriteria } from '../../service/deletion/traces-to-delete.ts';
 import { parseTicket } from './ticket.ts';
 import { isObject } from '../json/json-fields.ts';
@@ -8,6 +9,11 @@ import { parseQueryParameter } from './query-parameter.ts';
 import { resolveSearchScope } from './search-scope.ts';
 import { parseDeletionBound } from './deletion-bound.ts';
 import type { DeletionRequest } from '../../service/deletion/deletion-resolver.ts';
+
+/** `where` is the source of the query. */
+export interface WrittenCriteria extends DeletionCriteria {
+  readonly where: string;
+}
 
 const conditionBodyMessage =
   'the body must be {"where": "CONDITION"}, such as {"where": "user.id=4711"}, with optional "from" and "to"';
@@ -19,20 +25,26 @@ export function parseDeletionCondition(
   body: unknown,
   nowMs: number,
   errorMessage = conditionBodyMessage,
-): DeletionCriteria {
+): WrittenCriteria {
   const { where, from, to, ...unknownFields } = requireObject(body, errorMessage);
   if (typeof where !== 'string' || Object.keys(unknownFields).length > 0) throw badRequest(errorMessage);
   if (where.trim() === '') throw badRequest('the condition must not be empty, because it would match every trace');
   const parseBound = (name: string, value: unknown): bigint | null =>
     value === null ? null : parseDeletionBound(name, value, nowMs);
-  return resolveSearchScope(
-    { q: parseQueryParameter(where, 'strict'), to: parseBound('to', to), from: parseBound('from', from) },
+  const toNs = parseBound('to', to);
+  const { query, time } = resolveSearchScope(
+    { q: parseQueryParameter(where), to: toNs, from: parseBound('from', from) },
     nowMs,
   );
+  // `to` is exclusive, so that the ranges of adjacent days do not overlap.
+  return { where, query, time: time.toNs === toNs && toNs < maxTimestampNs ? { ...time, toNs: toNs - 1n } : time };
 }
 
 /** Throws `bad-request`. */
-export function parseDeletionRequest(body: unknown, nowMs: number): DeletionRequest {
+export function parseDeletionRequest(
+  body: unknown,
+  nowMs: number,
+): DeletionRequest & { readonly selection: WrittenCriteria } {
   const { traceId, confirm, ticket, ...condition } = requireObject(body, deletionBodyMessage);
   const isById = typeof traceId === 'string' && condition['where'] === undefined;
   if (!isById && (traceId !== undefined || confirm === undefined)) throw badRequest(deletionBodyMessage);

@@ -1,6 +1,7 @@
 /**
  * Checks each submitted query against the cluster's settings, before its route runs. The warnings go into a header, and
- * the routes of reports add them to their bodies. A gateway lacks those settings, so it asks its cells.
+ * the routes of reports add them to their bodies. A gateway lacks those settings, so it asks its cells, which also
+ * reject a comparison with a hashed attribute in the requests that the gateway derives from a query.
  */
 import type { FastifyInstance } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
@@ -10,6 +11,7 @@ import type { ApiOptions } from '../api-options.ts';
 import type { RawParameters } from '../parameters/parameters.ts';
 import { bindParameters, createRouter, type Route } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
+import { rejectHashedComparisons } from './hashed-comparisons.ts';
 
 declare module 'fastify' {
   interface FastifyRequest {
@@ -19,15 +21,22 @@ declare module 'fastify' {
 }
 
 /** Applies to the routes that are registered afterward. */
-export function checkSubmittedQueries(server: FastifyInstance, checkQuery: QueryChecker): void {
+export function checkSubmittedQueries(
+  server: FastifyInstance,
+  { checkQuery, redaction = null }: Pick<ApiOptions, 'checkQuery'> & Partial<Pick<ApiOptions, 'redaction'>>,
+): void {
   server.decorateRequest('queryWarnings', null);
   server.addHook('preHandler', async (request, reply) => {
     const parameters = request.query as RawParameters;
-    // A gateway has checked the query that it passes on, and the first page of a search has had the warnings.
-    const isRepeated = 'mergeable' in parameters || 'after' in parameters;
     const { declaration } = request.routeOptions.config;
-    const inputs = declaration?.checksQuery === true && !isRepeated && readInputs(declaration, parameters);
-    if (inputs === false || inputs === null) return;
+    if (declaration?.query?.['q'] === undefined) return;
+    // A gateway has checked the query that it passes on, and the first page of a search has had the warnings.
+    const hasWarnings = declaration.checksQuery === true && !('mergeable' in parameters || 'after' in parameters);
+    if (!hasWarnings && redaction === null) return;
+    const inputs = readInputs(declaration, parameters);
+    const baseline = 'against' in parameters ? readInputs(declaration, { q: parameters['against'] }) : null;
+    for (const checked of [inputs, baseline]) if (checked !== null) rejectHashedComparisons(checked, redaction);
+    if (!hasWarnings || inputs === null) return;
     request.queryWarnings = await checkQuery(inputs, request.principal);
     void reply.headers(formatWarningHeader(request.queryWarnings));
   });

@@ -126,7 +126,11 @@ export async function tempoMetricRoutes<Reads extends Pick<TraceReadApi, 'search
       const { spans, metric } = metricRequest;
       const fields = 'groupByFields' in metric ? [metric.measuredField, ...metric.groupByFields] : [];
       const keys = fields.flatMap((field) => (field?.kind === 'attribute' ? [JSON.stringify(field.name)] : []));
-      await setTranslatedQueryWarnings(reply, checkQuery, { traces: toCandidateCondition(spans), keys });
+      await setTranslatedQueryWarnings(reply, checkQuery, {
+        traces: toCandidateCondition(spans),
+        keys,
+        traceql: { spans, metric },
+      });
     }
     const shortReads = getReads(request.principal);
     // A comparison reads a sample of limited size.

@@ -20,6 +20,7 @@ import { TraceqlError } from '../../query/traceql/lexer.ts';
 import { toExactCondition, translateTraceqlExpression } from '../../query/traceql/translate.ts';
 import { parseIncompleteQuery } from '../../query/traceql/incomplete-query.ts';
 import type { ApiOptions } from '../api-options.ts';
+import { listTraceqlComparisons, rejectHashedComparisons } from '../query/hashed-comparisons.ts';
 import { readRoute } from '../auth/authorizer.ts';
 import { setReadHeaders } from '../query/freshness.ts';
 import { markNotSearched } from '../query/gap-responses.ts';
@@ -65,8 +66,13 @@ export function addTagValuesRoute<Query extends object>(
 
 export async function tagListingRoutes(
   server: FastifyInstance,
-  { clock, store }: Pick<ApiOptions, 'clock' | 'store'>,
+  { clock, redaction, store }: Pick<ApiOptions, 'clock' | 'redaction' | 'store'>,
 ): Promise<void> {
+  server.addHook('preHandler', async ({ query }) => {
+    if (redaction === null) return;
+    const operands = listTraceqlComparisons(parseFilter(query as RawParameters));
+    rejectHashedComparisons({ traces: { kind: 'some', spans: { kind: 'and', operands } } }, redaction);
+  });
   const listNames = async ({ query, principal }: FastifyRequest<TagNamesRequest>, reply: FastifyReply) => {
     const scope = getStringParameter(query, 'scope') ?? 'none';
     if (!scopeNames.includes(scope))

@@ -82,7 +82,7 @@ export async function tempoTraceRoutes(
       maxSpansPerSet: parseSpansPerSet(query),
     };
     const traces = toCandidateCondition(traceql.spans);
-    await setTranslatedQueryWarnings(reply, checkQuery, { traces });
+    await setTranslatedQueryWarnings(reply, checkQuery, { traces, traceql });
     const clientReads = store.getScopedReadApi(principal);
     const archive = toCompatibilityMode({ hasStart: search.time.fromNs > 0n });
     const sources = { traces, time: search.time, archive, clientSearches: clientReads.searches };

@@ -188,7 +188,7 @@ export const newHold = declareBody(
 const whereSchema = z.string().min(1).describe('A query that selects the traces, such as `user.id=4711`.');
 const deletionRange = {
   from: optionalString.describe(`Only spans that started at or after this time match. ${timeFormats}`),
-  to: optionalString.describe(`Only spans that started up to this time match. ${timeFormats}`),
+  to: optionalString.describe(`Only spans that started before this time match. ${timeFormats}`),
 };
 const confirmSchema = z
   .int()

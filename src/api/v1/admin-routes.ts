@@ -13,6 +13,7 @@ import {
   logIndexSchema,
   optionalBoolean,
   optionalLogIndexField,
+  strictBooleanField,
   optionalString,
   pathSegmentField,
   stringField,
@@ -77,6 +78,16 @@ const downloadConsistency = field(
   (value) => (value === 'linearizable' ? value : 'stale'),
 );
 const backupDefaults = { ...adminReadDefaults, requiresAllServices: allServicesReasons.log } as const;
+const conditionOptions = {
+  logSources: strictBooleanField(
+    false,
+    'Also test the resource and scope of log records, which a search does not. By default, a trace that matches only this way is reported as a gap.',
+  ),
+  verbatim: strictBooleanField(
+    false,
+    'Accept a condition that looks like a mistake, such as a list in one value. For programs that quote each value themselves.',
+  ),
+};
 const deletionDefaults = {
   role: 'admin',
   gateway: 'merge',
@@ -416,6 +427,7 @@ export const adminRoutes = {
     path: '/api/v1/deletions/found',
     summary: 'Count the traces that a deletion would remove',
     audit: { readsSpans: true },
+    query: conditionOptions,
     body: bodies.deletionCondition,
     maxBodyBytes: limits.adminBodyBytesMax,
     response: {
@@ -439,6 +451,7 @@ export const adminRoutes = {
         schema: optionalString.describe('With a binary body, the reason for the deletion, such as a case number.'),
         parse: (source, name) => parseOptionalTicket(getStringParameter(source, name)),
       },
+      ...conditionOptions,
     },
     body: bodies.deletionRequest,
     maxBodyBytes: limits.deletionTracesMax * traceIdBytes,

@@ -5,9 +5,7 @@
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { compileSpanCondition, type ScopeMatcher, type SpanMatcher } from '../../query/filter/span-matcher.ts';
 import { toStoredRecordCondition } from '../../query/filter/stored-record-condition.ts';
-import { parseQuery } from '../../query/language/parse-query.ts';
-import { getPrimarySpanCondition } from '../../query/language/query-rewrites.ts';
-import { everySpan } from '../../query/language/query.ts';
+import { parseRecordedRule } from '../../query/language/level-16-rules.ts';
 import { toRecordCondition } from '../../query/language/record-condition.ts';
 import type { QueryRule } from '../../raft/types.ts';
 import { type Fingerprint, fingerprintBytes } from '../../store/blocks/fingerprint.ts';
@@ -22,7 +20,7 @@ export class QueryRuleMatcher {
   readonly #records: SpanMatcher | null;
 
   constructor(rule: QueryRule) {
-    const spans = rule.query === '' ? everySpan : getPrimarySpanCondition(parseQuery(rule.query, 'strict').traces);
+    const spans = parseRecordedRule(rule.query);
     const records = toRecordCondition(spans);
     this.rule = rule;
     this.#spans = compileSpanCondition(spans);

@@ -19,6 +19,7 @@ import type { Readable } from 'node:stream';
 import type { DeletionBackend, DeletionMatches } from '../../service/deletion/deletion-backend.ts';
 import { createGap, assertGapsCannotChangeMatches, summarizeGaps } from '../../service/deletion/gaps.ts';
 import { findFileGaps } from '../../service/deletion/location-gaps.ts';
+import { applyLogSources } from '../../service/deletion/log-sources.ts';
 import { DeletionSearchPlan } from '../../service/deletion/search-plan.ts';
 import type { Principal } from '../../api/auth/authorizer.ts';
 import { deduplicateFaults } from '../../common/archive-faults.ts';
@@ -51,7 +52,7 @@ import { createDeletionCursorCache } from './cell-tombstones.ts';
 import { deleteInCell, DeletionPlan } from './deletion-plan.ts';
 import { canDuplicatesChangeMatches, findDisputedTraces } from './duplicate-spans.ts';
 import { createStrictClient, type FanOutOptions, formatRangeParameters } from './fan-out.ts';
-import { toDeletionSpelling, toQueryLanguageCondition } from './cell-conditions.ts';
+import { toQueryLanguageCondition } from './cell-conditions.ts';
 import { evaluateJoinedTraces, type JoinedResult, selectPlaceholderSpans } from './split-records.ts';
 import type { CellClient } from './cell-client.ts';
 
@@ -67,6 +68,8 @@ export interface FederatedDeletionOptions {
 const path = '/api/v1/deletions';
 /** Gap reasons that mean a cell's search could not read some data. `uncopied-spans` refers to unreplicated spans. */
 const unreadDataReasons = new Set<DeletionGapReason>(['uncopied-spans', 'stale-read', 'archive-unreadable']);
+/** Gap reasons that concern the client's condition, and mean nothing for one that the gateway derives from it. */
+const conditionReasons = new Set<DeletionGapReason>(['log-source', 'absent-source']);
 /**
  * Gap reasons that mean a cell did not evaluate the condition as written, because of its redaction rules or its pattern
  * work limit. The gateway does not have the cells' redaction rules.
@@ -87,9 +90,9 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
   /** Returns the traces that have a relevant log record in a cell that lacks its span. */
   async function findSplitTraces(
     { query: { traces: traceCondition }, time }: DeletionCriteria,
-    search: (body: object) => ReturnType<typeof searchCells>,
+    search: (request: CellSearch) => ReturnType<typeof searchCells>,
   ): Promise<string[]> {
-    const recordCondition = selectRelevantRecords(toDeletionSpelling(traceCondition));
+    const recordCondition = selectRelevantRecords(traceCondition);
     const isDecidedByCells =
       time.fromNs === 0n && time.toNs >= maxTimestampNs && selectsByIdOrAttribute(traceCondition);
     if (recordCondition === null || isDecidedByCells) return [];
@@ -97,16 +100,20 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
       traces: { kind: 'some', spans: selectPlaceholderSpans(recordCondition) },
       lastMs: null,
     });
-    const body = { where, ...formatRangeParameters({ fromNs: toRecordTimeRange(time).fromNs, toNs: maxTimestampNs }) };
+    const request = {
+      where,
+      time: { fromNs: toRecordTimeRange(time).fromNs, toNs: maxTimestampNs },
+      includesLogSources: true,
+    };
     const traceIds = new Set<string>();
-    for await (const { line } of search(body)) for (const id of getTraceIds(line)) traceIds.add(id);
+    for await (const { line } of search(request)) for (const id of getTraceIds(line)) traceIds.add(id);
     return [...traceIds];
   }
 
   /** Reads whole traces, and evaluates the query on them. `searchPlan` collects the gaps of the evaluation. */
   async function joinTraces(
     traceIds: readonly string[],
-    { time }: DeletionCriteria,
+    { time, ...criteria }: DeletionCriteria,
     searchPlan: DeletionSearchPlan,
     client: Principal,
     signal: AbortSignal,
@@ -121,7 +128,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
     return evaluateJoinedTraces(
       traceIds,
       {
-        traces: includePlaceholderSpans(searchPlan.query.traces),
+        traces: applyLogSources(searchPlan.query.traces, criteria),
         time,
         visitMismatch: searchPlan.createUnknownCheck(time),
       },
@@ -146,10 +153,11 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
       // Gaps in the search for log records are reported too, because they may hide a match that no cell finds alone.
       const recordSearchGaps: DeletionGap[] = [];
       const searchPlan = new DeletionSearchPlan(query, null);
-      const searchRecords = async function* (recordBody: object): ReturnType<typeof searchCells> {
-        for await (const { cell, line } of searchCells(admin, recordBody, signal)) {
+      const searchRecords = async function* (request: CellSearch): ReturnType<typeof searchCells> {
+        for await (const { cell, line } of searchCells(admin, request, signal)) {
           for (const id of line.uncopied) unreplicatedNodes.add(`${cell}/${id}`);
-          const cellGaps = 'traceIds' in line ? [] : readCellGaps(cell, line);
+          const cellGaps =
+            'traceIds' in line ? [] : readCellGaps(cell, line).filter(({ reason }) => !conditionReasons.has(reason));
           assertNoExclusionMissed(query.traces, cellGaps);
           recordSearchGaps.push(...cellGaps.filter((gap) => !recordSearchGaps.some((known) => isSameGap(known, gap))));
           yield { cell, line };
@@ -164,10 +172,9 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
           joinedResults.set(id, result);
       };
       if (admin.cells.length > 1) await join(await findSplitTraces(criteria, searchRecords));
-      const cellCondition = toDeletionSpelling(query.traces);
-      const conditionText = formatQuery({ traces: cellCondition, lastMs: null });
+      const conditionText = formatQuery({ traces: query.traces, lastMs: null });
       // A condition that only has a time range is formatted as the empty string, which cells reject.
-      const body = { where: conditionText || '{}', ...formatRangeParameters(time) };
+      const body = { ...criteria, where: conditionText || '{}' };
       const foundIds = new Set<string>();
       const isById = /^trace:[\da-f]{32}$/.test(conditionText);
       const gaps = [...listSkippedCellGaps(admin), ...(isById ? [] : plan.findGapsCausedByHolds())];
@@ -176,10 +183,10 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
         ...increment,
         searchedToNs: null,
         uncopied: [...unreplicatedNodes],
-        gaps: mergeUnknownTenantGaps(gaps, admin.cells.length),
+        gaps: mergeAbsenceGaps(gaps, admin.cells.length),
         ...(tenants && { tenants }),
       });
-      const spanCondition = getPrimarySpanCondition(cellCondition);
+      const spanCondition = getPrimarySpanCondition(query.traces);
       const checkedLines: CellLine[] = [];
       const searchAndCheck = async function* (): AsyncGenerator<void, void, void> {
         const matches = new Map<string, string>();
@@ -353,14 +360,29 @@ interface CellLine {
 
 const getTraceIds = (line: CellLine['line']): readonly string[] => ('traceIds' in line ? line.traceIds : []);
 
+/** A search of every cell. */
+interface CellSearch extends Pick<DeletionCriteria, 'time' | 'includesLogSources'> {
+  readonly where: string;
+}
+
 /** Yields the response lines of one cell after another. A cell's last line has its totals, and no `traceIds`. */
-async function* searchCells(admin: CellAdmin, body: object, signal: AbortSignal): AsyncGenerator<CellLine, void, void> {
+async function* searchCells(
+  admin: CellAdmin,
+  { where, time, includesLogSources = false }: CellSearch,
+  signal: AbortSignal,
+): AsyncGenerator<CellLine, void, void> {
+  // The `to` of a deletion is exclusive.
+  const body = {
+    where,
+    ...formatRangeParameters({ ...time, toNs: time.toNs < maxTimestampNs ? time.toNs + 1n : time.toNs }),
+  };
   const errorSummary = 'nothing was deleted, because the search failed';
   // Start all searches first: once the response to the client is streaming, it can no longer report why a cell failed.
   const { results, failures } = await admin.runOnCells((cell) =>
     cell.requestStream({
       method: 'POST',
-      path: `${path}/found`,
+      // The gateway has checked the client's spelling, which formatting does not preserve.
+      path: `${path}/found?verbatim=true&logSources=${includesLogSources}`,
       isReadOnly: true,
       accept: 'application/x-ndjson',
       body,
@@ -402,14 +424,15 @@ function createPartialDeletionError(
 const readCellGaps = (cell: string, response: Pick<DeletionResult, 'gaps'>): DeletionGap[] =>
   response.gaps.map((gap) => ({ ...gap, cell }));
 
-/** A tenant is unknown only if no cell knows it. */
-function mergeUnknownTenantGaps(gaps: readonly DeletionGap[], cellCount: number): DeletionGap[] {
-  const { unknown = [], others = [] } = Object.groupBy(gaps, ({ reason }) =>
-    reason === 'unknown-tenant' ? 'unknown' : 'others',
+/** A tenant is unknown, and a source is absent, only if that is so in every cell. */
+function mergeAbsenceGaps(gaps: readonly DeletionGap[], cellCount: number): DeletionGap[] {
+  const { absences = [], others = [] } = Object.groupBy(gaps, ({ reason }) =>
+    reason === 'unknown-tenant' || reason === 'absent-source' ? 'absences' : 'others',
   );
-  return unknown.length < cellCount
-    ? others
-    : [...others, ...unknown.slice(0, 1).map(({ cell: _cell, ...gap }) => gap)];
+  const unanimous = [...Map.groupBy(absences, ({ message }) => message).values()].filter(
+    ({ length }) => length >= cellCount,
+  );
+  return [...others, ...unanimous.flatMap((reports) => reports.slice(0, 1).map(({ cell: _cell, ...gap }) => gap))];
 }
 
 const isSameGap = (a: DeletionGap, b: DeletionGap): boolean =>

@@ -2,6 +2,7 @@
 import type { QueryChecker } from '../../api/alerts/warnings/rule-inputs.ts';
 import type { ApiResponse } from '../../api/v1/client-types.ts';
 import { routes } from '../../api/v1/routes.ts';
+import { badRequest, QuorateError } from '../../common/errors.ts';
 import { formatMeasure } from '../../common/measures.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import { CellFanOut, parseJsonBody } from './fan-out.ts';
@@ -10,7 +11,15 @@ import type { ClientOptionsProvider } from './federated-reads.ts';
 /** The query itself reports a cell that does not respond, and must not wait for it twice. */
 const timeoutMs = 1_000;
 
-/** Ignores the cells that fail. */
+/** A cell of release 1.2.0 only warns about a comparison with a hashed attribute, in these words. */
+const hashWarningPattern = /which --redact-hash replaces with a hash\. Compare with/;
+
+function ignoreFailure(error: unknown): null {
+  if (error instanceof QuorateError && error.details?.['hashedKey'] !== undefined) throw error;
+  return null;
+}
+
+/** Ignores the cells that fail, but not one that rejects a comparison with a hashed attribute. */
 export const createFederatedQueryChecker =
   ({ getClientOptions }: ClientOptionsProvider): QueryChecker =>
   async ({ traces, measures = [], keys = [] }, principal) => {
@@ -27,10 +36,13 @@ export const createFederatedQueryChecker =
     const responses = await CellFanOut.run({ ...options, client }, null, (fanOut) =>
       Promise.all(
         fanOut.cellNames.map((cell) =>
-          fanOut.fetchFromCell(cell, routes.checkQuery.path, parameters).catch(() => null),
+          fanOut.fetchFromCell(cell, routes.checkQuery.path, parameters).catch(ignoreFailure),
         ),
       ),
     ).finally(cancelTimer);
     const bodies = responses.filter((response) => response !== null).map(parseJsonBody) as ApiResponse<'checkQuery'>[];
-    return [...new Set(bodies.flatMap(({ warnings }) => warnings))];
+    const warnings = [...new Set(bodies.flatMap((body) => body.warnings))];
+    const hashWarning = warnings.find((warning) => hashWarningPattern.test(warning));
+    if (hashWarning !== undefined) throw badRequest(hashWarning);
+    return warnings;
   };

@@ -4,7 +4,6 @@ import { findAgentKeyword } from './agent-keywords.ts';
 import { getConditionHandler } from '../filter/condition-kinds.ts';
 import { formatAttributeTest, formatQueryDuration, formatValueTest } from './format-value.ts';
 import { applyImplicitGroups } from './implicit-groups.ts';
-import { resolveColumnAlias } from './keywords.ts';
 import type { Query, SpanCondition, TraceCondition } from './query.ts';
 
 /**
@@ -16,15 +15,6 @@ export function formatQuery({ traces, lastMs }: Query): string {
   const lastClause = lastMs === null ? '' : `last:${formatQueryDuration(BigInt(lastMs) * nsPerMs)}`;
   return [conditions, lastClause].filter((text) => text !== '').join(' ');
 }
-
-/**
- * Formats a query without patterns for the `strict` dialect, in which the names of columns need no quotes. This text
- * identifies an archive rule, so it must not change between releases.
- */
-export const formatStrictQuery = (query: Query): string =>
-  formatQuery(query).replaceAll(/"((?:[^"\\]|\\.)*)"([=!<>]?)/g, (quoted, key: string, operator: string) =>
-    operator !== '' && !key.startsWith('-') && resolveColumnAlias(key) !== null ? key + operator : quoted,
-  );
 
 /** Formats the query for the traces that have a span that meets the condition. */
 export const formatSpanQuery = (spans: SpanCondition): string =>

@@ -75,15 +75,6 @@ function parseColumnKey(text: string): GroupKey | null {
   return { attribute: text, fallback: { property: column === 'failed' ? 'error' : column } };
 }
 
-/** Whether the key falls back to a column of exports. */
-const isColumnKey = (text: string): boolean => parseColumnKey(text.replace(/^root\./, '')) !== null;
-
-/** Returns the key that reads `text` without fallbacks, as the `strict` dialect does for conditions. */
-export function toStrictKey(text: string): string {
-  if (isColumnKey(text)) return `"${text}"`;
-  return text.replace(/(?<=^(?:root\.)?)to$/, primaryAddressKeyword);
-}
-
 export function readsSpanId(key: GroupKey): boolean {
   const last = getLastFallback(key);
   return 'property' in last && (last.property === 'span_id' || last.property === 'parent_span_id');

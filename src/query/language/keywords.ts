@@ -64,14 +64,7 @@ const columnAliases: ReadonlyMap<string, ColumnName> = new Map([
 export const resolveColumnAlias = (key: string): ColumnName | null =>
   resolveKeyAlias(key) === null ? (columnAliases.get(normalizeName(key)) ?? null) : null;
 
-/**
- * In a `search`, the name of a column falls back to that column on the spans that lack such an attribute. In the `strict`
- * dialect of rules and deletions, it is only an attribute, and `to:` reads only the primary address, so that an upgrade
- * does not change what they select.
- */
-export type QueryDialect = 'search' | 'strict';
-
-/** The condition and key that mean in any dialect what `to` means in the `strict` one. */
+/** Reads a destination without the `fallbackAddressKeys`. Only level-16-rules.ts and 1.2.0 gateways write it. */
 export const primaryAddressKeyword = 'quorate.primary_to';
 
 /** A gateway of release 1.2.0 starts a query with this if the request has a key such as `span_id`. Nodes skip it. */

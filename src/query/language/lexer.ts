@@ -1,6 +1,5 @@
 /** Splits a query into terms, brackets and minus signs, and checks that the brackets are balanced. */
 import { limits } from '../../common/limits.ts';
-import type { QueryDialect } from './keywords.ts';
 import { type QueryTerm, TermParser } from './term-parser.ts';
 import { ParseError, type QuerySource, type SourceRange } from './query-source.ts';
 
@@ -11,8 +10,8 @@ export type QueryToken = (QueryTerm | (SourceRange & { readonly kind: Punctuatio
 };
 const closingBrackets = { '(': ')', '{': '}', '!{': '}' } as const;
 
-export function tokenizeQuery(source: QuerySource, dialect: QueryDialect): QueryToken[] {
-  const termParser = new TermParser(source, dialect);
+export function tokenizeQuery(source: QuerySource): QueryToken[] {
+  const termParser = new TermParser(source);
   const tokens: QueryToken[] = [];
   const openBrackets: (SourceRange & { readonly kind: keyof typeof closingBrackets })[] = [];
   const skipSpace = (start: number): number => source.match(/\s*/y, start).end;

@@ -32,7 +32,6 @@ import { formatQuery } from './format-query.ts';
 import { applyImplicitGroups } from './implicit-groups.ts';
 import { type Query, type SpanCondition, type TraceCondition, combineOperands } from './query.ts';
 import { translateForeignQuery } from './foreign-syntax.ts';
-import type { QueryDialect } from './keywords.ts';
 import type { QueryTerm } from './term-parser.ts';
 import { type QueryToken, tokenizeQuery } from './lexer.ts';
 import { ParseError, QuerySource, type SourceRange, quoteForMessage } from './query-source.ts';
@@ -59,11 +58,11 @@ export class QueryError extends Error {
 const maxAttemptedCharacters = 2 * limits.queryCharactersMax;
 
 /** Throws a `QueryError`, and no other error, if `text` is not a valid query. */
-export function parseQuery(text: string, dialect: QueryDialect = 'search'): Query {
+export function parseQuery(text: string): Query {
   const validPatterns = new Set<string>();
   const tryParse = (candidate: string): Query | ParseError => {
     try {
-      return new QueryParser(candidate, validPatterns, dialect).parse();
+      return new QueryParser(candidate, validPatterns).parse();
     } catch (error) {
       if (error instanceof ParseError) return error;
       throw error;
@@ -106,14 +105,14 @@ class QueryParser {
   #tokens: readonly QueryToken[];
   #position = 0;
 
-  constructor(text: string, validPatterns: Set<string>, dialect: QueryDialect) {
+  constructor(text: string, validPatterns: Set<string>) {
     this.#source = new QuerySource(text, validPatterns);
     if (text.length > limits.queryCharactersMax)
       throw new ParseError(
         { start: limits.queryCharactersMax, end: text.length },
         `The query is too long. The limit is ${limits.queryCharactersMax} characters.`,
       );
-    this.#tokens = tokenizeQuery(this.#source, dialect);
+    this.#tokens = tokenizeQuery(this.#source);
   }
 
   parse(): Query {
@@ -312,7 +311,7 @@ class QueryParser {
 /** Wraps span conditions in braces. Each trace-scoped keyword gets its own pair. */
 function wrapInBraces(unbracedConditions: string): string {
   try {
-    const ast = new QueryParser(unbracedConditions, new Set(), 'strict').parse();
+    const ast = new QueryParser(unbracedConditions, new Set()).parse();
     if (ast.traces.kind === 'some') return `{${unbracedConditions}}`;
     return ast.traces.kind === 'or' ? `(${formatQuery(ast)})` : formatQuery(ast);
   } catch (error) {

@@ -73,6 +73,12 @@ function findRequiredLiteral(compiled: RE2JS): Buffer | null {
   return longest;
 }
 
+/** Returns the alternatives of a pattern such as `^(4711|4712)$`, or null unless all of them are integers. */
+export function listPatternIntegers(pattern: string): string[] | null {
+  const [, single, list = single] = /^\^(?:(\d+)|\((?:\?:)?(\d+(?:\|\d+)*)\))\$$/.exec(pattern) ?? [];
+  return list?.split('|') ?? null;
+}
+
 /** Returns false only if a valid pattern cannot match any string that consists of the characters in `alphabet`. */
 export function mayMatchAlphabet(pattern: string, alphabet: string): boolean {
   if (estimateExpandedSize(pattern) > limits.patternSizeMax) return true;

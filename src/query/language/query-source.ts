@@ -49,6 +49,16 @@ const alternativeQuotes = [
 /** Wraps a part of the query in backticks, and truncates it if it is long. */
 export const quoteForMessage = (text: string): string => `\`${text.length > 60 ? `${text.slice(0, 60)}…` : text}\``;
 
+/**
+ * Corrects a quoted string whose author did not escape its backslashes, so that `\t` in `"C:\temp\logs"` is no tab.
+ * Escaped quotes and backslashes stay, except for the two backslashes that start a UNC path.
+ */
+export const escapeBackslashes = (quotedSource: string): string =>
+  quotedSource.replaceAll(/(?<=^.)\\\\(?!\\)|\\./gs, (pair, offset: number) => {
+    if (pair === '\\\\') return offset === 1 ? pair + pair : pair;
+    return pair[1] === quotedSource[0] ? pair : `\\${pair}`;
+  });
+
 export class QuerySource {
   readonly text: string;
   readonly #validPatterns: Set<string>;
@@ -180,19 +190,20 @@ export class QuerySource {
         ...(curlyQuoteIndex === -1
           ? []
           : [this.replaceRange({ start: start + curlyQuoteIndex, end: start + curlyQuoteIndex + 1 }, quoteMark)]),
+        // The backslash that ends a path has escaped the closing quote.
+        ...(this.text.endsWith(`\\${quoteMark}`, wordEnd)
+          ? [this.replaceRange({ start, end: wordEnd }, quoteQueryString(this.text.slice(start + 1, wordEnd - 1)))]
+          : []),
         this.replaceRange({ start: wordEnd, end: wordEnd }, quoteMark),
       ]);
     }
     const unknownEscape = quotedSource.matchAll(/\\(.)/gs).find(([, character = '']) => !escapes.has(character));
     if (unknownEscape !== undefined) {
-      const fix = quotedSource.replaceAll(/\\(.)/gs, (pair, character: string) =>
-        escapes.has(character) ? pair : `\\${pair}`,
-      );
       const escapeStart = start + unknownEscape.index;
       throw new ParseError(
         { start: escapeStart, end: escapeStart + 2 },
         'Invalid escape sequence. Inside quotes, write a backslash as `\\\\`.',
-        [this.replaceRange({ start, end }, fix)],
+        [this.replaceRange({ start, end }, escapeBackslashes(quotedSource))],
       );
     }
     const text = quotedSource

@@ -34,7 +34,6 @@ import {
   labelKeywords,
   mayBeNonString,
   primaryAddressKeyword,
-  type QueryDialect,
   resolveColumnAlias,
   resolveKeyAlias,
   quoteQueryString,
@@ -91,11 +90,9 @@ const optionKeywords: ReadonlySet<string> = new Set([
 
 export class TermParser {
   readonly #source: QuerySource;
-  readonly #dialect: QueryDialect;
 
-  constructor(source: QuerySource, dialect: QueryDialect) {
+  constructor(source: QuerySource) {
     this.#source = source;
-    this.#dialect = dialect;
   }
 
   /**
@@ -124,7 +121,7 @@ export class TermParser {
     if (key.text === '') return toSpanTerm({ kind: 'duration', ...this.#parseDurationComparison(rawTerm) });
     // With any other operator, these keywords are attribute names.
     if (rawTerm.operator === ':') {
-      if (key.text === primaryAddressKeyword || (key.text === 'to' && this.#dialect === 'strict'))
+      if (key.text === primaryAddressKeyword)
         return toSpanTerm(buildLabelCondition({ kind: 'to', isPrimary: true }, value));
       const label = labelKeywords.get(key.text);
       if (label !== undefined) return toSpanTerm(buildLabelCondition({ kind: label }, value));
@@ -220,8 +217,7 @@ export class TermParser {
    */
   #parseAttributeOrAlias(rawTerm: RawTerm, isAlias: boolean): SpanCondition {
     const { key, value } = rawTerm;
-    const allowsColumn = this.#dialect === 'search' && !isAlias;
-    const fieldCondition = this.#parseAlias(rawTerm) ?? (allowsColumn ? this.#parseColumnAlias(rawTerm) : null);
+    const fieldCondition = this.#parseAlias(rawTerm) ?? (isAlias ? null : this.#parseColumnAlias(rawTerm));
     // Applications record X-Ray IDs in attributes with these names.
     if (fieldCondition?.kind === 'trace-id' && !isXrayTraceId(value.text)) return fieldCondition;
     const attributeCondition = this.#parseAttribute(rawTerm);
@@ -235,8 +231,6 @@ export class TermParser {
     if (text === null) return null;
     if (fieldKeywords.some((field) => field === text) && !canReferToField(rawTerm)) return null;
     if (text === 'error') return parseErrorFlag(rawTerm);
-    // In a rule or deletion, an alias with an X-Ray ID is an attribute.
-    if (text === 'trace' && this.#dialect === 'strict' && isXrayTraceId(rawTerm.value.text)) return null;
     try {
       const term = this.#parseTerm({ ...rawTerm, key: { ...rawTerm.key, text } }, { isAlias: true });
       return term.kind === 'spans' ? term.condition : null;

@@ -24,9 +24,11 @@ export class PartialTraceFilter {
   /** Nonempty once a trace has been omitted. */
   gaps: readonly Gap[] = [];
   readonly #source: ExpirySource;
+  readonly #onOmit: ((traceId: string) => void) | undefined;
 
-  constructor(source: ExpirySource) {
+  constructor(source: ExpirySource, onOmit?: (traceId: string) => void) {
     this.#source = source;
+    this.#onOmit = onOmit;
   }
 
   /** Returns null if no expired span can make a trace match. Each test returns true if its trace must be omitted. */
@@ -35,12 +37,13 @@ export class PartialTraceFilter {
     const proof = new TraceMatcher(toMonotoneCondition(query), allTime);
     return async (traceId) => {
       const knownGaps = await this.#source.findGaps(traceId);
-      return (spans) => this.#isUnproven(proof, spans, knownGaps);
+      return (spans) => this.#isUnproven(proof, traceId, spans, knownGaps);
     };
   }
 
   *#isUnproven(
     proof: TraceMatcher,
+    traceId: Uint8Array,
     spans: readonly SpanSlice[],
     knownGaps: readonly Gap[],
   ): Generator<void, boolean, void> {
@@ -48,6 +51,7 @@ export class PartialTraceFilter {
     yield* proof.evaluate(spans);
     if (proof.rank !== null) return false;
     this.gaps = mergeGaps(this.gaps, knownGaps.length === 0 ? [{ kind: 'expired' }, undecidedGap] : knownGaps);
+    this.#onOmit?.(traceId.toHex());
     return true;
   }
 }

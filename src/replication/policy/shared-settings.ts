@@ -14,6 +14,7 @@ import type { ArchiveSettings } from '../../store/log/archive-record.ts';
 import type { BlockLog } from '../../store/log/block-log.ts';
 import type { LogMetadataTracker } from '../../store/log/log-metadata.ts';
 import { retentionFlags } from '../../store/log/policy-record.ts';
+import { getQueryRulesAtLevel } from '../../store/log/query-rules.ts';
 import type { SizeCutoff } from '../maintenance/size-cutoff.ts';
 import type { PeerRegistry } from '../membership/peers.ts';
 import type { Replica } from '../replica/replica.ts';
@@ -43,7 +44,7 @@ export interface SharedSettingsOptions {
   readonly getPolicyFlags: () => PolicyFlags;
   readonly log: Pick<BlockLog, 'clusterId'>;
   readonly metadata: Pick<LogMetadataTracker, 'current'>;
-  readonly replica: Pick<Replica, 'configuration'>;
+  readonly replica: Pick<Replica, 'configuration' | 'status'>;
   readonly peers: Pick<PeerRegistry, 'get'>;
 }
 
@@ -68,7 +69,7 @@ const warningDelayMs = 5_000;
 
 export class SharedSettings {
   readonly #options: SharedSettingsOptions;
-  readonly #flags: SettingsReport['retention'];
+  readonly #configuredFlags: SettingsReport['retention'];
   /** Valid until the next poll or `policy` entry. */
   #cachedEvaluation: Evaluation | null = null;
   /** When each current disagreement is due to be logged, or Infinity once it has been. */
@@ -78,7 +79,7 @@ export class SharedSettings {
     const { retention, archiveRetention } = options;
     const roundUp = (limit: number | null): number | null => limit && Math.ceil(limit);
     this.#options = options;
-    this.#flags = retentionFlags({
+    this.#configuredFlags = retentionFlags({
       retention: roundUp(retention.ageMs),
       'retention-bytes': roundUp(retention.bytes),
       'archive-keep': archiveRetention?.keep,
@@ -156,6 +157,13 @@ export class SharedSettings {
       if (nowMs >= dueMs) logger.warn({ setting, nodes }, 'the voters do not agree on a setting');
       this.#warningTimesMs.set(setting, nowMs >= dueMs ? Infinity : dueMs);
     }
+  }
+
+  get #flags(): SettingsReport['retention'] {
+    const flags = this.#configuredFlags;
+    const rules = flags['archive-rules'];
+    if (rules?.some(({ level16 }) => level16 !== undefined) !== true) return flags;
+    return { ...flags, 'archive-rules': getQueryRulesAtLevel(rules, this.#options.replica.status.formatLevel) };
   }
 
   #isQuorum(nodes: readonly NodeId[]): boolean {

@@ -3,6 +3,7 @@ import type { AlertGroupKey } from '../../common/alert-types.ts';
 import type { SpanMeasure } from '../../common/measures.ts';
 import { minuteMs } from '../../common/units.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
+import { minFormatLevelForRuleAliases } from '../../raft/format-level.ts';
 
 export interface RuleIdentity {
   readonly alert: string;
@@ -19,6 +20,10 @@ interface BaseRule extends RuleDescription {
   readonly query: string;
   readonly traces: TraceCondition;
   readonly afterMs: number;
+  /** The rule that the same text means below format level 17, if that differs. */
+  readonly level16?: AlertRule;
+  /** Marks such a rule. */
+  readonly isLevel16?: true;
 }
 
 /** Its query is a conjunction with at least one positive group. */
@@ -57,6 +62,9 @@ export interface RuleSet {
   /** Equal for files that differ only in comments and formatting. */
   readonly digest: string;
 }
+
+export const getRuleAtLevel = (rule: AlertRule, level: number): AlertRule =>
+  level < minFormatLevelForRuleAliases ? (rule.level16 ?? rule) : rule;
 
 /** Tenant names cannot contain a slash, so keys are unique. */
 export const getRuleKey = ({ tenant, alert }: RuleIdentity): string => `${tenant}/${alert}`;

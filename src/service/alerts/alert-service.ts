@@ -21,7 +21,8 @@ import type { QueryControl } from '../views/long-query.ts';
 import { AlertEvaluator, type AlertEvaluatorOptions, checkpointIntervalMs } from './alert-evaluator.ts';
 import { type AlertHistoryRequest, readAlertHistory } from './alert-history.ts';
 import { AlertOutbox } from './alert-outbox.ts';
-import type { AlertRule, RuleSet } from './alert-rule.ts';
+import { minFormatLevelForRuleAliases, supportedFormatLevels } from '../../raft/format-level.ts';
+import { type AlertRule, getRuleAtLevel, type RuleSet } from './alert-rule.ts';
 import type { ThresholdSource } from './alert-round.ts';
 import { type AlertState, decodeAlertState, findRuleState } from './alert-state.ts';
 import { type BacktestOptions, backtestRule } from './backtest.ts';
@@ -59,6 +60,7 @@ export class AlertService {
   /** When each rule without a state was first listed. Its lag counts from then. */
   readonly #waitingSinceMs = new WeakMap<AlertRule, number>();
   readonly #deliveryFailures = new Map<string, AlertDeliveryFailure>();
+  readonly #level16RuleSets = new WeakMap<RuleSet, RuleSet>();
   #getRuleSet = (): RuleSet => noRules;
   #evaluator: AlertEvaluator | null = null;
   #decoded: { readonly snapshot: AlertSnapshot | undefined; readonly state: AlertState } | null = null;
@@ -75,6 +77,7 @@ export class AlertService {
     this.#getRuleSet = options.getRuleSet;
     this.#evaluator = new AlertEvaluator({
       ...options,
+      getRuleSet: () => this.ruleSet,
       toReads,
       getDeliveryFailures: () => [...this.#deliveryFailures.values()],
       views: new ReadViewFactory(node, resources, Visibility.all),
@@ -86,8 +89,19 @@ export class AlertService {
     await Promise.all([this.#evaluator?.close(), this.#nameChecker.refresh([])]);
   }
 
+  /** The rules with their meaning at the cluster's format level. It is the same object until either changes. */
   get ruleSet(): RuleSet {
-    return this.#getRuleSet();
+    const ruleSet = this.#getRuleSet();
+    const level = this.#formatLevel;
+    if (level >= minFormatLevelForRuleAliases) return ruleSet;
+    return this.#level16RuleSets.getOrInsertComputed(ruleSet, () => ({
+      ...ruleSet,
+      rules: ruleSet.rules.map((rule) => getRuleAtLevel(rule, level)),
+    }));
+  }
+
+  get #formatLevel(): number {
+    return this.#deps.node.group?.replica.status.formatLevel ?? supportedFormatLevels.newest;
   }
 
   /** Lets operators compare the rules of the nodes, and gateways detect that they must keep traces whole. */
@@ -174,7 +188,8 @@ export class AlertService {
   async #backtest(request: BacktestRequest, views: ReadViewFactory): Promise<AlertTestResponse> {
     const { node, events, toReads } = this.#deps;
     const { clock } = node.context.platform;
-    const [{ rules, fromMs, isCanceled }, { query }] = [request, views];
+    const [{ fromMs, isCanceled }, { query }] = [request, views];
+    const rules = request.rules.map((rule) => getRuleAtLevel(rule, this.#formatLevel));
     const nowMs = Math.floor(events.logTimeMs);
     const toMs = Math.min(request.toMs, nowMs);
     const endMs = query?.deadlineMs ?? clock.monotonicMs() + node.context.limits.alertTestMs;

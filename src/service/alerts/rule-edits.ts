@@ -4,6 +4,7 @@
  */
 import { hourMs } from '../../common/units.ts';
 import { sha256Hex } from '../../platform/digest.ts';
+import { minFormatLevelForRuleAliases } from '../../raft/format-level.ts';
 import { type AlertRule, getRuleKey, type ThresholdRule, type TraceRule } from './alert-rule.ts';
 import {
   type AlertState,
@@ -39,7 +40,9 @@ const hashKeys = (keys: unknown): string => sha256Hex(Buffer.from(JSON.stringify
 
 function getFingerprint(rule: AlertRule): string {
   const keys = rule.kind === 'trace' ? [rule.afterMs] : [rule.condition, rule.windowMs, rule.minCount, rule.by];
-  return fingerprints.getOrInsertComputed(rule, () => hashKeys([rule.query, keys]));
+  // A rule whose meaning changes at format level 17 counts as edited then.
+  const meaning = rule.level16 === undefined ? [] : [minFormatLevelForRuleAliases];
+  return fingerprints.getOrInsertComputed(rule, () => hashKeys([rule.query, keys, ...meaning]));
 }
 
 export function applyRuleEdits({ rules: states }: AlertState, rules: readonly AlertRule[], context: EditContext): void {

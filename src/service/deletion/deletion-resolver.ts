@@ -24,7 +24,7 @@ export interface ResolvedDeletion extends Omit<DeletionCommand, 'by' | 'tenant'>
 type FindMatches = (selection: DeletionCriteria) => AsyncGenerator<DeletionMatches, void, void>;
 
 /** These gaps do not affect a deletion by ID, because a tombstone applies wherever the trace's spans are stored. */
-const gapsCoveredByTombstone: ReadonlySet<DeletionGapReason> = new Set([
+export const gapsCoveredByTombstone: ReadonlySet<DeletionGapReason> = new Set([
   'uncopied-spans',
   'stale-read',
   'expired',

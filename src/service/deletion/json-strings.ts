@@ -8,27 +8,12 @@ import { listMapNames } from '../../otlp/map-entries.ts';
 import { formatSpanQuery } from '../../query/language/format-query.ts';
 import { negateQuery } from '../../query/language/query-rewrites.ts';
 import type { SpanCondition, TraceCondition, ValueTest } from '../../query/language/query.ts';
+import { listSignedTests } from './condition-checks.ts';
 import { createGap } from './gaps.ts';
-import { type DeletionCriteria, type DeletionSearchService, readSearchPages } from './traces-to-delete.ts';
+import { type DeletionCriteria, type DeletionSearchService, findExampleTraces } from './traces-to-delete.ts';
 
-type AttributeTest = Extract<SpanCondition, { kind: 'attribute' }> & { readonly key: string };
-
-/** Each of them costs up to two searches. */
-const maxTests = 8;
 /** A longer key or value is shortened, which keeps the pattern within its size limit. */
 const maxLiteralLength = 64;
-
-/** Lists the tests that can select a trace by passing. */
-function listPositiveTests(condition: TraceCondition | SpanCondition, isNegated = false): AttributeTest[] {
-  if ('spans' in condition) return listPositiveTests(condition.spans, isNegated !== (condition.kind === 'none'));
-  if ('operands' in condition)
-    return [condition.operands]
-      .flat()
-      .flatMap((operand) => listPositiveTests(operand, isNegated !== (condition.kind === 'not')));
-  return condition.kind === 'attribute' && condition.key !== null && !isNegated
-    ? [{ ...condition, key: condition.key }]
-    : [];
-}
 
 const escapeLiteral = (text: string): string =>
   JSON.stringify(text.slice(0, maxLiteralLength).toWellFormed())
@@ -43,63 +28,78 @@ function buildMemberPattern(name: string, test: ValueTest): string {
   return String.raw`${member}\s*(\[([^\]]*,)?\s*)?\\?"?${escapeLiteral(test.text)}${isWhole ? String.raw`[\\"\s,}\]]` : ''}`;
 }
 
-/** Selects the spans that have `key` inside a JSON string. */
+/** Finds the spans that have `key` inside a JSON string. */
 export interface JsonProbe {
   readonly key: string;
-  readonly spans: SpanCondition;
   /** False if the string may be in any attribute. */
   readonly hasHolder: boolean;
+  /** Selects the spans in which the key has any value. If there are none, a long list of values costs one search. */
+  readonly anyValue: SpanCondition;
+  /** One condition for each test of the key. */
+  readonly tests: readonly SpanCondition[];
 }
 
-export const listJsonProbes = (condition: TraceCondition): JsonProbe[] =>
-  listPositiveTests(condition)
-    .slice(0, maxTests)
-    .flatMap(({ key, test }): JsonProbe[] => {
-      const matchMember = (holder: string | null, name: string): SpanCondition => ({
-        kind: 'attribute',
-        key: holder,
-        test: { kind: 'pattern', pattern: buildMemberPattern(name, test) },
+export function listJsonProbes(condition: TraceCondition): JsonProbe[] {
+  const positiveTests = listSignedTests(condition).flatMap(({ test, isPositive }) =>
+    isPositive && test.kind === 'attribute' && test.key !== null ? [{ key: test.key, test: test.test }] : [],
+  );
+  return [...Map.groupBy(positiveTests, ({ key }) => key)].flatMap(([key, attributeTests]) => {
+    const toProbe = (
+      members: readonly (readonly [string | null, string])[],
+      tests: readonly ValueTest[],
+    ): JsonProbe[] => {
+      const matchMembers = (test: ValueTest): SpanCondition => ({
+        kind: 'or',
+        operands: members.map(([holder, name]) => ({
+          kind: 'attribute',
+          key: holder,
+          test: { kind: 'pattern', pattern: buildMemberPattern(name, test) },
+        })),
       });
-      const lastPart = key.slice(key.lastIndexOf('.') + 1);
-      // The rest of the name is either one member, or a path through nested objects.
-      const inHolders = listMapNames(key).flatMap((holder) =>
-        Array.from(new Set([key.slice(holder.length + 1), lastPart]), (name) => matchMember(holder, name)),
-      );
-      const toProbe = (operands: SpanCondition[], hasHolder: boolean): JsonProbe[] =>
-        operands.length === 0 ? [] : [{ key, spans: { kind: 'or', operands }, hasHolder }];
-      return [...toProbe(inHolders, true), ...toProbe(test.kind === 'equals' ? [matchMember(null, key)] : [], false)];
-    });
+      if (members.length === 0 || tests.length === 0) return [];
+      const hasHolder = members.every(([holder]) => holder !== null);
+      return [{ key, hasHolder, anyValue: matchMembers({ kind: 'exists' }), tests: tests.map(matchMembers) }];
+    };
+    const lastPart = key.slice(key.lastIndexOf('.') + 1);
+    // The rest of the name is either one member, or a path through nested objects.
+    const inHolders = listMapNames(key).flatMap((holder) =>
+      Array.from(new Set([key.slice(holder.length + 1), lastPart]), (name) => [holder, name] as const),
+    );
+    const tests = attributeTests.map(({ test }) => test);
+    const equalities = tests.filter(({ kind }) => kind === 'equals');
+    return [...toProbe(inHolders, tests), ...toProbe([[null, key]], equalities)];
+  });
+}
 
-export function createJsonStringGap({ key, spans }: JsonProbe, traceId: string): DeletionGap {
+export function createJsonStringGap(key: string, spans: SpanCondition, traceId: string): DeletionGap {
   const message = `${key} also occurs inside a JSON string, which the condition does not read, for example in trace ${traceId}. To select such traces, use: ${formatSpanQuery(spans)}`;
   return createGap('json-string', [key], message);
 }
 
-/** Resolves with a gap for each test whose key is in a JSON string of a trace that the deletion does not select. */
+/** Resolves with a gap for each key that is in a JSON string of a trace that the deletion does not select. */
 export async function findJsonStringGaps(
   searches: DeletionSearchService,
   { query, time }: DeletionCriteria,
   signal: AbortSignal,
 ): Promise<DeletionGap[]> {
-  const toCriteria = (spans: SpanCondition): DeletionCriteria => {
-    const operands = [{ kind: 'some', spans } as const, negateQuery(query.traces)];
-    return { query: { traces: { kind: 'and', operands }, lastMs: null }, time };
-  };
-  const findTrace = async (spans: SpanCondition): Promise<string | undefined> => {
-    for await (const { traces } of readSearchPages(searches, toCriteria(spans), signal, { limit: 1 }))
-      if (traces.length > 0) return traces[0]?.traceId;
-    return undefined;
-  };
-  // No index narrows a search of all attributes, so it covers only the newest spans.
-  const findRecentTrace = async (spans: SpanCondition): Promise<string | undefined> => {
-    const request = { ...toCriteria(spans), limit: 1, after: null, timeBudgetMs: limits.searchWorkMs };
+  const findTrace = async ({ hasHolder }: JsonProbe, spans: SpanCondition): Promise<string | undefined> => {
+    const traces: TraceCondition = { kind: 'and', operands: [{ kind: 'some', spans }, negateQuery(query.traces)] };
+    if (hasHolder) return (await findExampleTraces(searches, { traces, time }, signal))[0];
+    // No index narrows a search of all attributes, so it covers only the newest spans.
+    const request = { query: { traces, lastMs: null }, time, limit: 1, after: null, timeBudgetMs: limits.searchWorkMs };
+    signal.throwIfAborted();
     return (await searches.readPage(request, null)).traces[0]?.traceId;
   };
   const gaps = new Map<string, DeletionGap>();
   for (const probe of listJsonProbes(query.traces)) {
     if (gaps.has(probe.key)) continue;
-    const traceId = await (probe.hasHolder ? findTrace : findRecentTrace)(probe.spans);
-    if (traceId !== undefined) gaps.set(probe.key, createJsonStringGap(probe, traceId));
+    if (probe.tests.length > 1 && (await findTrace(probe, probe.anyValue)) === undefined) continue;
+    for (const spans of probe.tests) {
+      const traceId = await findTrace(probe, spans);
+      if (traceId === undefined) continue;
+      gaps.set(probe.key, createJsonStringGap(probe.key, spans, traceId));
+      break;
+    }
   }
   return [...gaps.values()];
 }

@@ -94,3 +94,8 @@ export function findTimeGaps({ fromNs, toNs }: TimeRangeNs, hasExpired: boolean)
   }
   return gaps;
 }
+
+export function findUndecidedGaps(traceIds: readonly string[]): DeletionGap[] {
+  const message = `Some traces were kept, because their expired spans could change whether they match. Examples: ${traceIds.join(', ')}. Delete them by ID, or by a condition without \`!{...}\` and without an upper bound on the trace's duration.`;
+  return traceIds.length === 0 ? [] : [createGap('undecided', [], message)];
+}

@@ -7,7 +7,8 @@ import { createBugError, QuorateError } from '../../common/errors.ts';
 import type { Deletion, DeletionGap, DeletionCoverage } from '../../common/api-types.ts';
 import { isPermanentGap, listFaults } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
-import { includePlaceholderSpans } from '../../query/language/record-condition.ts';
+import type { TraceCondition } from '../../query/language/query.ts';
+import { listRecordWindows } from '../../query/records/record-windows.ts';
 import { type TimeRangeNs, allTime } from '../../query/time/time-range.ts';
 import { Visibility } from '../../query/visibility.ts';
 import type { SearchService } from '../searches.ts';
@@ -25,7 +26,10 @@ import {
   findFileGaps,
   findNodeGaps,
   findTimeGaps,
+  findUndecidedGaps,
 } from './location-gaps.ts';
+import { findAbsentSourceGaps, rejectTypeMismatches } from './condition-checks.ts';
+import { applyLogSources, findLogSourceGaps } from './log-sources.ts';
 import { DeletionSearchPlan } from './search-plan.ts';
 import { requireOneTenant, anyTenant, defaultTenant } from '../../common/tenants.ts';
 import { describeBackups } from '../known-backups.ts';
@@ -50,9 +54,12 @@ interface Options {
     'completedDeletions' | 'deleteTraces' | 'getNodeStatuses' | 'listLaggingNodes' | 'prepareSearch'
   >;
   readonly redaction: RedactionRules | null;
+  /** Returns why the settings admit no data that meets a condition. */
+  readonly listSourceWarnings?: (traces: TraceCondition, client: DeletionClient) => readonly string[];
 }
 
-export function createNodeDeletionBackend({ archive, cluster, store, deletions, redaction }: Options): DeletionBackend {
+export function createNodeDeletionBackend(options: Options): DeletionBackend {
+  const { archive, cluster, store, deletions, redaction, listSourceWarnings = () => [] } = options;
   const getSearches = ({ tenants }: DeletionClient): SearchService =>
     store.getDeletionSearches(Visibility.forClient({ services: null, tenants }));
   /** Finds the names of tenants. Its traces must never reach a client. */
@@ -128,14 +135,19 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
     }
   };
   return {
-    async *find({ query, time }, client, signal) {
+    async *find(criteria, client, signal) {
+      const { query, time } = criteria;
       const scope = describeScope(client);
       const searches = getSearches(client);
       const barrier = await prepareSearch();
       const barrierGaps = findBarrierGaps(barrier);
       assertGapsCannotChangeMatches(query.traces, barrierGaps);
       const plan = new DeletionSearchPlan(query, redaction, listPreUpgradeRules());
+      await rejectTypeMismatches(searches, criteria, signal);
+      const hasRecords = await mayHaveRecords(searches, criteria);
       const gaps = [
+        ...(await findAbsentSourceGaps(searches, criteria, (traces) => listSourceWarnings(traces, client), signal)),
+        ...(hasRecords ? await findLogSourceGaps(searches, plan.query.traces, criteria, signal) : []),
         ...(await probeForeignHashes(plan, time, searches)),
         ...(await findJsonStringGaps(searches, { query, time }, signal)),
         ...(await findScopeGaps({ query, time }, client, signal)),
@@ -143,9 +155,9 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
         ...findArchiveGaps(archive.status),
       ];
       const undrainedPeers = barrier.undrainedMembers.filter((id) => id !== store.id);
-      for await (const { gaps: readGaps, ...batch } of findTracesToDelete(
+      for await (const { gaps: readGaps, undecidedIds, ...batch } of findTracesToDelete(
         searches,
-        { query: { ...plan.query, traces: includePlaceholderSpans(plan.query.traces) }, time },
+        { query: { ...plan.query, traces: applyLogSources(plan.query.traces, criteria) }, time },
         signal,
       )) {
         const createBatch = (): DeletionMatches => ({
@@ -155,6 +167,7 @@ export function createNodeDeletionBackend({ archive, cluster, store, deletions, 
           gaps: [
             ...plan.gaps,
             ...gaps,
+            ...findUndecidedGaps(undecidedIds),
             ...findFileGaps(listFaults(readGaps)),
             ...findTimeGaps(time, readGaps.some(isPermanentGap)),
             ...findBackupGaps(describeBackups({ cluster, archive }, false)),
@@ -213,6 +226,13 @@ const maskFailure = (status: Deletion['archive'], client: DeletionClient): Delet
   status?.failure != null && Visibility.forClient(client).isRestricted
     ? { ...status, failure: maskLegalHoldFileNames(status.failure) }
     : status;
+
+async function mayHaveRecords(searches: SearchService, criteria: DeletionCriteria): Promise<boolean> {
+  const { windows } = await searches.withSearchView(limits.searchWorkMs, null, async (view) => ({
+    windows: listRecordWindows(view, allTime).length,
+  }));
+  return windows > 0 || searches.needsArchive(criteria);
+}
 
 /** Searches the newest spans for hashes that no stamp records, and returns a gap if there are any. */
 async function probeForeignHashes(

@@ -4,12 +4,13 @@
  *
  * The search begins as a ranked search, which is paginated and looks up each trace. Once enough traces have matched to
  * justify a scan of the log, it finds the rest as a set (trace-set-search.ts), which takes about 64 bytes per trace. It
- * stays with the ranked search, or returns to it, if it needs the archive or if the set search gives up.
+ * stays with the ranked search, or returns to it, if it needs the archive, if a partly expired trace could be
+ * undecided, or if the set search gives up.
  */
 import { createBugError } from '../../common/errors.ts';
 import { type Gap, mergeGaps } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
-import type { Query } from '../../query/language/query.ts';
+import type { Query, TraceCondition } from '../../query/language/query.ts';
 import type { ReadView } from '../../query/read-view.ts';
 import { MatchingSpanCollector } from '../../query/search/matching-spans.ts';
 import {
@@ -20,6 +21,7 @@ import {
   TraceSetSearch,
 } from '../../query/search/trace-set-search.ts';
 import type { TimeRangeNs } from '../../query/time/time-range.ts';
+import { isMonotoneCondition } from '../partial-match.ts';
 import { decodePageToken, type SearchContinuation } from '../page-token.ts';
 import type { SearchService, SearchPageRequest } from '../searches.ts';
 
@@ -27,6 +29,8 @@ export interface DeletionCriteria {
   readonly query: Query;
   /** A trace is selected if a matching span started in this range. The entire trace is then deleted. */
   readonly time: TimeRangeNs;
+  /** Whether the condition also tests the resource and scope of log records (log-sources.ts). */
+  readonly includesLogSources?: boolean;
 }
 
 /** One page of matching traces. */
@@ -45,6 +49,8 @@ export interface DeletionCandidates {
 export interface SkippedData {
   /** The gaps of the time range are known only on the last page. */
   readonly gaps: readonly Gap[];
+  /** Some of the partly expired traces that were left out, because their remaining spans do not decide the query. */
+  readonly undecidedIds: readonly string[];
 }
 
 export type DeletionSearchService = Pick<SearchService, 'readPage' | 'needsArchive' | 'withContinuationView'>;
@@ -67,6 +73,8 @@ const defaultTuning: DeletionSearchTuning = {
  * suspend the progress reports of a long search for rare traces, without making it faster.
  */
 const rankedCostFraction = 1 / 8;
+
+const maxUndecidedIds = 3;
 
 /** `signal` aborts the search. Rejects with the same errors as `SearchService.readPage`. */
 export async function* findTracesToDelete(
@@ -128,7 +136,11 @@ async function* readSetPages(
   };
   let gaps: readonly Gap[];
   for (;;) {
-    const step = await runStep((view) => setSearch.advance(view, position));
+    const step = await runStep(async (view) => {
+      const state = await setSearch.advance(view, position);
+      const hasExpired = (view.expiry?.getRetainedFromMs() ?? 0) > 0;
+      return hasExpired && !isMonotoneCondition(query.traces) ? 'abandoned' : state;
+    });
     // Traces may have expired from the log into the archive before the step reached them.
     if (step.result === 'abandoned' || (await searchService.needsArchive({ query, time }))) return false;
     gaps = mergeGaps(lastPage.gaps, step.gaps);
@@ -155,9 +167,13 @@ async function* readRankedPages(
     new MatchingSpanCollector(query.traces, { order: 'newest', maxSpansPerTrace: 0, columns: [] });
   let collector = createCollector();
   let gaps: readonly Gap[] = [];
+  const undecidedIds = new Set<string>();
   for await (const { traces, end, includesArchive } of readSearchPages(searchService, { query, time }, signal, {
     limit: tracesPerPage,
     visit: (...trace) => collector.visit(...trace),
+    onUndecided: (traceId) => {
+      if (undecidedIds.size < maxUndecidedIds) undecidedIds.add(traceId);
+    },
   })) {
     gaps = mergeGaps(gaps, end.gaps);
     const page = {
@@ -166,6 +182,7 @@ async function* readRankedPages(
       matching: traces.reduce((sum, { traceId }) => sum + collector.takeMatches(traceId).matches, 0),
       searchedToNs: end.searchedToNs,
       gaps,
+      undecidedIds: [...undecidedIds],
     };
     collector = createCollector();
     yield { page, logToken: includesArchive ? null : end.next };
@@ -174,12 +191,27 @@ async function* readRankedPages(
 
 type SearchPage = Awaited<ReturnType<SearchService['readPage']>> & { readonly includesArchive: boolean };
 
-/** Yields all pages of a search, which includes the archive if that can affect the result. */
+/** Resolves with the ID of one matching trace, or with none. A partly expired trace counts by its remaining spans. */
+export async function findExampleTraces(
+  searchService: DeletionSearchService,
+  { traces, time }: { readonly traces: TraceCondition; readonly time: TimeRangeNs },
+  signal: AbortSignal,
+): Promise<string[]> {
+  const criteria = { query: { traces, lastMs: null }, time };
+  for await (const page of readSearchPages(searchService, criteria, signal, { limit: 1 }))
+    if (page.traces.length > 0) return page.traces.map(({ traceId }) => traceId);
+  return [];
+}
+
+/**
+ * Yields all pages of a search, which includes the archive if that can affect the result. Without `onUndecided`, a
+ * partly expired trace is judged by its remaining spans.
+ */
 export async function* readSearchPages(
   searchService: DeletionSearchService,
   criteria: DeletionCriteria,
   signal: AbortSignal,
-  options: Pick<SearchPageRequest, 'limit' | 'visit'>,
+  options: Pick<SearchPageRequest, 'limit' | 'visit' | 'onUndecided'>,
 ): AsyncGenerator<SearchPage, void, void> {
   let includesArchive = await searchService.needsArchive(criteria);
   let pageToken: string | null = null;
@@ -189,7 +221,7 @@ export async function* readSearchPages(
       ...criteria,
       ...options,
       after: pageToken,
-      includesPartialTraces: true,
+      includesPartialTraces: options.onUndecided === undefined,
       timeBudgetMs: includesArchive ? limits.archiveSearchMs / 2 : limits.searchStreamMs,
       ...(includesArchive && { archive: signal }),
     };

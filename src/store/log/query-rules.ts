@@ -1,8 +1,19 @@
 /** The rules of `--archive-rules`, which keep archived traces for longer if they match a query (rule J15). */
 import { anyTenant } from '../../common/tenants.ts';
 import { sha256Hex } from '../../platform/digest.ts';
+import { minFormatLevelForRuleAliases } from '../../raft/format-level.ts';
 import type { QueryRule } from '../../raft/types.ts';
-import { list, optional, type Read, type Reader, type ReadersOf, shape, string, wholeNumber } from '../shape.ts';
+import {
+  boolean,
+  list,
+  optional,
+  type Read,
+  type Reader,
+  type ReadersOf,
+  shape,
+  string,
+  wholeNumber,
+} from '../shape.ts';
 
 export const queryRules: Reader<readonly QueryRule[]> = list(
   shape({
@@ -11,6 +22,7 @@ export const queryRules: Reader<readonly QueryRule[]> = list(
     query: string,
     samplePpm: wholeNumber,
     days: wholeNumber,
+    level16: optional(shape({ query: string, isIncluded: boolean })),
   } satisfies ReadersOf<QueryRule>),
 );
 
@@ -28,14 +40,22 @@ export const getQueryRuleKey = (rule: QueryRule): string =>
 export const appliesToTenant = (rule: Pick<QueryRule, 'tenant'>, tenant: string): boolean =>
   rule.tenant === anyTenant || rule.tenant === tenant;
 
-const isSameRule = (a: QueryRule, b: QueryRule): boolean =>
-  a.tenant === b.tenant && a.name === b.name && a.query === b.query;
+/** Returns the rules of a file with the meaning that they have at this format level. */
+export const getQueryRulesAtLevel = (rules: readonly QueryRule[], level: number): readonly QueryRule[] =>
+  level >= minFormatLevelForRuleAliases
+    ? rules
+    : rules.map(({ level16, ...rule }) => ({ ...rule, query: level16?.query ?? rule.query }));
+
+const includesQuery = (rule: QueryRule, other: QueryRule): boolean =>
+  rule.tenant === other.tenant &&
+  rule.name === other.name &&
+  (rule.query === other.query || (rule.level16?.isIncluded === true && rule.level16.query === other.query));
 
 /** Whether `rules` has each rule of `other`, with at least its period and its sample. */
 export const hasAllQueryRules = (rules: readonly QueryRule[], other: readonly QueryRule[]): boolean =>
   other.every((required) =>
     rules.some(
-      (rule) => isSameRule(rule, required) && rule.days >= required.days && rule.samplePpm >= required.samplePpm,
+      (rule) => includesQuery(rule, required) && rule.days >= required.days && rule.samplePpm >= required.samplePpm,
     ),
   );
 

@@ -157,8 +157,6 @@ test.for([
   [{ redact: 'payment' }, { query: 'payment.cents>5' }, 'entry of a map'],
   [{ redact: 'password' }, { query: 'text:timeout' }, 'all text'],
   [{ redact: 'password' }, { query: 'user.id=7' }, null],
-  [hashing, { query: 'user.id=7' }, '--redact-hash'],
-  [hashing, { threshold: 'sum(cents) > 5' }, '--redact-hash'],
   [hashing, { query: 'user.id=0123456789abcdef cents=*', threshold: 'distinct(user.id) > 5' }, null],
   [{ 'redact-cards': true }, { query: String.raw`card=/\d{16}/` }, '--redact-cards'],
   [{ 'redact-cards': true }, { query: 'text:4111111111111111' }, '--redact-cards'],

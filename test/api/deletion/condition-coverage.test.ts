@@ -89,7 +89,7 @@ const scenarios: Readonly<Record<string, Scenario>> = {
       ['user.id>100', '', hashed],
       ['user.id!=/^47/', '', hashed],
       ['user=/^4711$/', '', hashed],
-      ['*=/^4711$/', '', hashed],
+      ['*=/^471[1]$/', '', hashed],
       ['service:ca*', '', hashed],
       ['to:ledger', 'bob', hashed],
       ['text:acme', 'bob', hashed],
@@ -116,7 +116,7 @@ const scenarios: Readonly<Record<string, Scenario>> = {
       ['*=/(?i)32B7847/', '', hashed],
       ['service:logs text:4712', 'record'],
       // The record's span is not stored, and the record matches only by its resource.
-      ['service:logs (service:logs or text:4713)', 'record'],
+      ['service:logs (service:logs or text:4713)', '', 'log-source'],
       // Any hash could match this pattern, so no span that has one is selected.
       ['*=/^[0-9]{4}/', '', hashed],
       ['text:32b7847113823d3d', 'inside', hashed],
@@ -308,7 +308,7 @@ async function storeRecords(node: TestNode, bodies: Attributes): Promise<void> {
 describe.each(Object.entries(scenarios))('with %s', (_, { rules, traces, bodies = {}, rows }) => {
   let node: TestNode;
   beforeAll(async () => {
-    node = await TestNode.start({ redaction: rules && createRules(rules) });
+    node = await TestNode.start({ logs: 'all', redaction: rules && createRules(rules) });
     await storeTraces(node, traces);
     await storeRecords(node, bodies);
   });
@@ -325,7 +325,7 @@ describe.each(Object.entries(scenarios))('with %s', (_, { rules, traces, bodies 
 });
 
 async function startNode(rules: Partial<RedactionRules> | null, data?: string): Promise<TestNode> {
-  return TestNode.start({ redaction: rules && createRules(rules) }, data);
+  return TestNode.start({ logs: 'all', redaction: rules && createRules(rules) }, data);
 }
 
 test('values that were stored before and after a change of the hash flags are found or reported', async () => {

@@ -1,6 +1,7 @@
 /** Requests to the deletion routes of a real node. */
 import { expect } from 'vitest';
 import type { DeletionPreviewChunk, DeletionCoverage, DeletionGapReason } from '../../../src/common/api-types.ts';
+import { tenantHeader } from '../../../src/common/tenants.ts';
 import type { TestNode } from '../test-node.ts';
 
 export function postJson(
@@ -8,8 +9,9 @@ export function postJson(
   path: string,
   body: unknown,
   accept = 'application/json',
+  tenant: string | null = null,
 ): Promise<Response> {
-  const headers = { 'content-type': 'application/json', accept };
+  const headers = { 'content-type': 'application/json', accept, ...(tenant !== null && { [tenantHeader]: tenant }) };
   return fetch(url + path, { method: 'POST', headers, body: JSON.stringify(body) });
 }
 
@@ -17,8 +19,15 @@ export function postJson(
 export async function previewDeletion(
   node: Pick<TestNode, 'url'>,
   body: object,
+  { logSources = false, tenant = null }: { readonly logSources?: boolean; readonly tenant?: string | null } = {},
 ): Promise<DeletionCoverage & { traceIds: string[] }> {
-  const response = await postJson(node, '/api/v1/deletions/found', body, 'application/x-ndjson');
+  const response = await postJson(
+    node,
+    `/api/v1/deletions/found${logSources ? '?logSources=true' : ''}`,
+    body,
+    'application/x-ndjson',
+    tenant,
+  );
   const text = await response.text();
   expect(response.status, text).toBe(200);
   const lines = text

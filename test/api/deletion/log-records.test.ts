@@ -8,7 +8,7 @@ import { type JsonLogRecord, sendLogs } from '../../support/json-logs.ts';
 import { deriveTraceId, getJson, sendSpans, toNs } from '../../support/json-spans.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { TestNode } from '../test-node.ts';
-import { postJson, previewDeletion } from './deletion-client.ts';
+import { listBlockingReasons, postJson, previewDeletion } from './deletion-client.ts';
 
 const directory = createTestDirectory('record-deletion', afterAll);
 const timeNs = toNs(getFixtureStartMs(1));
@@ -49,9 +49,17 @@ test.for([
   // The orphan record has no span, so conditions on span status or parentage cannot match it.
   ['{service:agent status:unset}', []],
   ['service:agent root', []],
-] as const)('the condition %s selects %j', async ([where, traces]) => {
-  expect((await previewDeletion(node, { where })).traceIds).toEqual(traces.map(deriveTraceId).toSorted());
-});
+] as const)(
+  'the condition %s selects %j with log sources, and otherwise reports those that a search omits',
+  async ([where, traces]) => {
+    const traceIds = traces.map(deriveTraceId).toSorted();
+    expect(await previewDeletion(node, { where }, { logSources: true })).toMatchObject({ traceIds, complete: true });
+    const shown = await getJson<{ traces: { traceId: string }[] }>(`${node.url}/api/v1/traces`, { q: where });
+    const preview = await previewDeletion(node, { where });
+    expect(preview.traceIds).toEqual(shown.traces.map(({ traceId }) => traceId).toSorted());
+    expect(listBlockingReasons(preview)).toEqual(preview.traceIds.length < traceIds.length ? ['log-source'] : []);
+  },
+);
 
 test('records without a span ID belong to the service that sent them', async () => {
   const [trace, traceId] = ['shared', deriveTraceId('shared')];
@@ -59,7 +67,7 @@ test('records without a span ID belong to the service that sent them', async () 
     { trace, timeNs, service: 'proxy', severityText: 'INFO' },
     { trace, timeNs: timeNs + 1n, service: 'billing', severityText: 'ERROR' },
   ]);
-  expect((await previewDeletion(node, { where: 'service:billing' })).traceIds).toEqual([traceId]);
+  expect((await previewDeletion(node, { where: 'service:billing' }, { logSources: true })).traceIds).toEqual([traceId]);
   const search = (q: string): Promise<unknown> => getJson(`${node.url}/api/v1/traces`, { q });
   expect(await search('service:billing log.severity=ERROR')).toMatchObject({ traces: [{ traceId }] });
   expect(await search('service:proxy log.severity=ERROR')).toMatchObject({ traces: [] });
@@ -68,7 +76,7 @@ test('records without a span ID belong to the service that sent them', async () 
 test('a preview does not count records as spans', async () => {
   const response = await postJson(node, '/api/v1/deletions/found', { where: 'user.id=ada' });
   expect(await response.json()).toMatchObject({ traces: 2, spans: 1, matching: 1 });
-  expect((await runDelete('--where', 'service:agent')).stdout).toContain('It has only log records');
+  expect((await runDelete('--where', 'service:agent', '--log-sources')).stdout).toContain('It has only log records');
 });
 
 test('deleting a trace that has only records reports it as deleted, and rejects its later records', async () => {

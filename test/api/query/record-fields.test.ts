@@ -201,8 +201,8 @@ describe.each(['log', 'archive'])('in the %s', (place) => {
     } while (after !== null);
     return toLabels(ids);
   }
-  const preview = async (where: string): Promise<string> =>
-    toLabels((await previewDeletion(node, { where, ...range })).traceIds);
+  const preview = async (where: string, logSources = false): Promise<string> =>
+    toLabels((await previewDeletion(node, { where, ...range }, { logSources })).traceIds);
 
   test.for(queries)('a search and a deletion for %s select [%s]', async ([query, traces]) => {
     expect([await search(query), await preview(query)]).toEqual([traces, traces]);
@@ -213,9 +213,9 @@ describe.each(['log', 'archive'])('in the %s', (place) => {
   });
 
   test.for(['device.owner=ada', '*=ada root -own=no', 'text:mobile-logger'])(
-    'a deletion by %s also tests the resource and scope of a record',
+    'a deletion by %s tests the resource and scope of a record only with log sources',
     async (where) => {
-      expect(await preview(where)).toBe('resource');
+      expect([await preview(where), await preview(where, true)]).toEqual([await search(where), 'resource']);
     },
   );
 });

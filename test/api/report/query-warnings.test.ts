@@ -45,7 +45,6 @@ describe('with redaction', () => {
   test.each(paths)('/%s warns about a condition that cannot match, on a node and through a gateway', async (path) => {
     for (const url of [cells.nodes[0]?.url ?? '', cells.url]) {
       expect(await readWarnings(url, path, { q: 'card=*' })).toEqual([expect.stringMatching(/card.*--redact /)]);
-      expect(await readWarnings(url, path, { q: 'email=ada' })).toEqual([expect.stringContaining('--redact-hash')]);
       expect(await readWarnings(url, path, { q: 'order=1' })).toEqual([]);
     }
   });

@@ -222,7 +222,8 @@ describe('the search of a backup', () => {
         where,
         traces,
         spans,
-        [],
+        // A search does not show the traces that have only log records of the service.
+        where === 'service:shop' ? [expect.objectContaining({ reason: 'log-source' })] : [],
       ]);
       counts.push(traces);
     }

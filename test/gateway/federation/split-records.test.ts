@@ -17,6 +17,7 @@ const startMs = getFixtureStartMs(10);
 const at = (offsetMs: number): bigint => toNs(startMs + offsetMs);
 /** A time range that contains the spans, but ends before their log records. */
 const range = { from: new Date(startMs - 1_000).toISOString(), to: new Date(startMs + 1_000).toISOString() };
+const isPreview = (path = ''): boolean => path.startsWith('/api/v1/deletions/found');
 let setup: ProxiedCells<'a' | 'b'>;
 let url: string;
 /** Stores the same data as both cells together. */
@@ -33,7 +34,7 @@ async function storeTrace(trace: string, name: string, type: string | null, offs
 }
 
 beforeAll(async () => {
-  [setup, reference] = await Promise.all([ProxiedCells.start({ a: null, b: null }), TestNode.start()]);
+  [setup, reference] = await Promise.all([ProxiedCells.start({ a: null, b: null }), TestNode.start({ logs: 'all' })]);
   ({ url } = await setup.startGateway({ a: 'write', b: 'write' }));
   await storeTrace('declined', 'charge', 'CardDeclined', 1);
   await storeTrace('declined again', 'charge', 'CardDeclined', 2);
@@ -104,7 +105,7 @@ test.each([1, 2])(
     const gaps = [createGap('uncopied-spans', ['n3'], 'n3 is partitioned')];
     let remaining = count;
     setup.cells.b.fault = ({ url: path }) => {
-      if (path !== '/api/v1/deletions/found' || remaining === 0) return null;
+      if (!isPreview(path) || remaining === 0) return null;
       remaining -= 1;
       return { status: 200, body: { traces: 0, spans: 0, matching: 0, uncopied: ['n3'], gaps } };
     };
@@ -124,7 +125,7 @@ test.each<[DeletionGapReason, string]>([
   let isFirstSearch = true;
   // Cell a has no records, so its response can be replaced.
   setup.cells.a.fault = ({ url: path }) => {
-    if (path !== '/api/v1/deletions/found' || !isFirstSearch) return null;
+    if (!isPreview(path) || !isFirstSearch) return null;
     isFirstSearch = false;
     return { status: 200, body: { traces: 0, spans: 0, matching: 0, uncopied: [], gaps: [createGap(reason, [], '')] } };
   };
@@ -135,7 +136,7 @@ test('a deletion is rejected if only the search for spans reports that it was af
   let searchCount = 0;
   const gaps = [createGap('hashed-attribute', ['to:'], '')];
   setup.cells.a.fault = ({ url: path }) =>
-    path === '/api/v1/deletions/found' && (searchCount += 1) === 2
+    isPreview(path) && (searchCount += 1) === 2
       ? { status: 200, body: { traces: 0, spans: 0, matching: 0, uncopied: [], gaps } }
       : null;
   const where = 'exception.type=CardDeclined -to:ledger';
@@ -146,7 +147,7 @@ test('a deletion reports a pattern limit that only the search for spans has reac
   let searchCount = 0;
   const gaps = [createGap('pattern-limit', ['dump'], '')];
   setup.cells.a.fault = ({ url: path }) =>
-    path === '/api/v1/deletions/found' && (searchCount += 1) === 2
+    isPreview(path) && (searchCount += 1) === 2
       ? { status: 200, body: { traces: 0, spans: 0, matching: 0, uncopied: [], gaps } }
       : null;
   const where = 'name=charge exception.type=CardDeclined';
@@ -233,7 +234,7 @@ test('a deletion removes the spans and records of the traces that match when joi
     expect((await fetch(`${url}/jaeger/api/traces/${deriveTraceId(trace)}`)).status).toBe(status);
 });
 
-test("a deletion by service selects a trace through that service's record only if the span is missing", async () => {
+test("a deletion by service and log sources selects a trace through that service's record only if the span is missing", async () => {
   await storeTrace('rated', 'chat', null);
   for (const { url: nodeUrl } of [setup.cells.b.node, reference])
     for (const trace of ['rated', 'without spans'])
@@ -244,7 +245,13 @@ test("a deletion by service selects a trace through that service's record only i
     [`service=judge trace:${deriveTraceId('without spans')}`, 1],
   ] as const)
     for (const base of [reference.url, url])
-      expect((await requestJson(base, 'POST', '/api/v1/deletions/found', { where })).body).toMatchObject({ traces });
+      expect(
+        (await requestJson(base, 'POST', '/api/v1/deletions/found?logSources=true', { where })).body,
+      ).toMatchObject({ traces });
+  expect((await requestJson(url, 'POST', '/api/v1/deletions/found', { where: 'service=judge' })).body).toMatchObject({
+    traces: 0,
+    complete: false,
+  });
 });
 
 describe('a span that a failover has stored in both cells, with one log record in each', () => {

@@ -169,6 +169,12 @@ export const readGapDescriptions: ReadGapDescriptions = {
 };
 
 export const deletionGapDescriptions: Readonly<Record<DeletionGapReason, GapDescription>> = {
+  'absent-source': {
+    action: 'change',
+    meaning:
+      'The condition names a tenant, service or writer from which the `--auth` file admits no spans, or log records that `--logs` drops, and no such data is stored.',
+    remedy: 'Check the spelling and the tenant. If they are right, there is nothing to delete.',
+  },
   'archive-not-adopted': {
     action: 'repair',
     meaning:
@@ -234,6 +240,12 @@ export const deletionGapDescriptions: Readonly<Record<DeletionGapReason, GapDesc
     meaning: 'A trace that the condition does not select has its key and value inside a JSON string.',
     remedy: 'Repeat the deletion with the condition in the message, which matches the JSON text.',
   },
+  'log-source': {
+    action: 'change',
+    meaning:
+      'A trace matches only by the resource or scope of a [log record](logs.md#search-records). A search does not test those, so the trace is not deleted.',
+    remedy: 'Repeat the deletion with `--log-sources`, or with `?logSources=true` in the API.',
+  },
   'masked-value': {
     action: 'change',
     meaning:
@@ -289,6 +301,12 @@ export const deletionGapDescriptions: Readonly<Record<DeletionGapReason, GapDesc
       'A node may have unreplicated spans, which are not searched. In [`ap` mode](modes.md), this is any node that is down, is partitioned, or has not replicated its acknowledged spans within 5 seconds. After a switch to `cp` mode, it is any node that still has unreplicated spans.',
     remedy:
       'Repeat the `--where` deletion once every node is connected and has replicated its spans. Deleting by ID does cover these spans, and exits with code 0.',
+  },
+  undecided: {
+    action: 'change',
+    meaning:
+      'Part of a trace has expired, and could change whether the trace matches a condition such as `!{error}` or `trace<1s`. A search omits the trace, and it is not deleted.',
+    remedy: 'Delete the trace by its ID, or by a condition that its remaining spans decide.',
   },
   'unknown-tenant': {
     action: 'change',

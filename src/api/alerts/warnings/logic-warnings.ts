@@ -17,7 +17,7 @@ const listGroups = (traces: TraceCondition, kind: 'some' | 'none'): SpanConditio
     .slice(0, maxCheckedGroups);
 
 /** Returns what every span of a matching trace meets. */
-const listTraceConstraints = (traces: TraceCondition): SpanCondition[] => [
+export const listTraceConstraints = (traces: TraceCondition): SpanCondition[] => [
   ...listTraceConjuncts(traces).filter(
     (conjunct): conjunct is TraceCondition & { kind: 'duration' } =>
       conjunct.kind === 'duration' && conjunct.operator.startsWith('<'),

@@ -1,5 +1,4 @@
 /** Finds the attribute tests that probably mean something else, and so would match nothing without an explanation. */
-import { type ColumnName, resolveColumnAlias } from '../../../query/language/keywords.ts';
 import { mayMatchAlphabet } from '../../../query/language/pattern.ts';
 import type { TraceCondition, ValueTest } from '../../../query/language/query.ts';
 import { listQueryLiterals } from './rule-inputs.ts';
@@ -9,13 +8,8 @@ const maxCheckedTests = 100;
 /** Unix times in seconds have been larger than this since 2001. */
 const minTimestamp = 1e9;
 
-const fieldExamples: Readonly<Record<ColumnName, string>> = {
-  failed: 'error',
-  duration_ms: '>500ms',
-  span_id: 'span_id:ID',
-  parent_span_id: 'parent_span_id:ID',
-  status_message: 'status_message:TEXT',
-};
+/** Captures both bounds of a range such as `500..599`. */
+export const rangePattern = /^(-?[\d.]*\d)\.\.(-?\d[\d.]*)$/;
 
 const listAttributeTests = (traces: TraceCondition): { readonly key: string; readonly test: ValueTest }[] =>
   listQueryLiterals(traces)
@@ -31,8 +25,13 @@ function checkTest(key: string, test: ValueTest): string | null {
   const comparison = `compare it, as in \`${key}>=500 ${key}<600\``;
   if (test.kind === 'pattern' && isNumberPattern(test.pattern))
     return `A pattern tests only strings. If ${key} is a number, ${comparison}, or use a prefix, as in \`${key}=5*\`.`;
-  if (test.kind === 'equals' && /^-?[\d.]*\d\.\.-?\d[\d.]*$/.test(test.text))
+  if (test.kind === 'equals' && rangePattern.test(test.text))
     return `\`..\` is not a range, so the query tests ${key} for that exact text. If it is a number, ${comparison}.`;
+  return findMistakenName(key, test);
+}
+
+/** Returns a message if the key looks like the name of a field in another language. */
+export function findMistakenName(key: string, test: ValueTest): string | null {
   if (key === 'duration' && test.kind === 'compare')
     return 'The query tests an attribute named duration. To test the duration of spans, omit the name, as in `>500ms`.';
   if ((key === 'start' || key === 'end') && isTimeTest(test))
@@ -50,13 +49,3 @@ const isNumberPattern = (pattern: string): boolean =>
 
 const isTimeTest = (test: ValueTest): boolean =>
   test.kind === 'compare' ? test.value >= minTimestamp : 'text' in test && /^\d{4}-\d\d-\d\d/.test(test.text);
-
-/** In a search, these names fall back to a field. In a rule, they name only attributes. */
-export function listRuleNameWarnings(traces: TraceCondition, query: string): string[] {
-  return [...new Set(listAttributeTests(traces).map(({ key }) => key))].flatMap((key) => {
-    const column = resolveColumnAlias(key);
-    return column === null || query.includes(`.${key}`) || query.includes(`"${key}"`)
-      ? []
-      : `In a rule, ${key} is only an attribute. Write \`${fieldExamples[column]}\` for the field, or \`span.${key}\` to confirm that you mean the attribute.`;
-  });
-}

@@ -1,5 +1,4 @@
 /** Finds the inputs of a rule or a query that redaction removes or changes before spans are stored (docs/redaction.md). */
-import { primaryAddressKeys } from '../../../otlp/address-keys.ts';
 import { genAiKeys } from '../../../otlp/agents/genai-keys.ts';
 import { AttributeNames } from '../../../otlp/attribute-names.ts';
 import { listMapNames } from '../../../otlp/map-entries.ts';
@@ -12,12 +11,8 @@ import {
   type RedactionRules,
 } from '../../../otlp/redaction/redaction-rules.ts';
 import { canEqualNonString } from '../../../query/filter/value-predicates.ts';
-import {
-  getAttributeKeys,
-  getExactValue,
-  isHashLike,
-  type ValueCondition,
-} from '../../../service/deletion/redacted-values.ts';
+import { getAttributeKeys, type ValueCondition } from '../../../service/deletion/redacted-values.ts';
+import { listComparedKeys, needsPlainValue } from '../../query/hashed-comparisons.ts';
 import {
   listMeasuredAttributes,
   listOperandAttributes,
@@ -37,7 +32,8 @@ interface AttributeUse {
 
 const effects = {
   removed: 'which --redact removes.',
-  hashed: 'which --redact-hash replaces with a hash. Compare with the hash instead, or count distinct values.',
+  // hashed-comparisons.ts rejects every other use of a plain value.
+  hashed: 'which --redact-hash replaces with a hash, so the calls have no price.',
   entry: 'which redaction covers if it is sent as an entry of a map.',
   prompt: 'whose text --redact-prompts removes from GenAI spans and log records. Use --redact-keep to keep it.',
 };
@@ -83,14 +79,12 @@ export function listRedactionWarnings(inputs: QueryInputs, redaction: RedactionR
 }
 
 function listConditionUses(condition: ValueCondition): AttributeUse[] {
-  if (condition.kind === 'text') return [];
+  if (condition.kind === 'text' || condition.kind === 'status-message') return [];
   const { test } = condition;
-  const needsValue = test.kind !== 'exists' && !isHashLike(getExactValue(condition) ?? '');
+  const needsValue = needsPlainValue(condition);
   const isNumeric = test.kind === 'compare' || ('isString' in test && !test.isString && canEqualNonString(test.text));
   const isText = condition.kind === 'attribute' && !isNumeric;
-  // URLs are often redacted, and most calls have an address without them.
-  const keys = condition.kind === 'to' ? primaryAddressKeys : (getAttributeKeys(condition) ?? []);
-  return keys.map((key) => ({ key, needsValue, isText }));
+  return listComparedKeys(condition).map((key) => ({ key, needsValue, isText }));
 }
 
 function listReportUses({ measures = [], keys = [] }: QueryInputs): AttributeUse[] {

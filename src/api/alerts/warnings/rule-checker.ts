@@ -2,9 +2,11 @@
  * Checks alert rules, archive rules and submitted queries against the settings that can make them ineffective, and alert
  * rules also for mistakes (docs/alerts.md). It reads no spans: the alert service reports what a rule has examined.
  *
- * A finding is always a warning, so that a file that loaded before still loads. Warnings are logged, so they quote no
+ * A finding is a warning, because it is a guess or may not apply to older spans, except for a comparison with a hashed
+ * attribute. Warnings are logged, so they quote no
  * attribute value or search text from a query.
  */
+import { toError } from '../../../common/errors.ts';
 import { formatDuration } from '../../../common/format.ts';
 import type { RoutingHistory } from '../../../common/routing-history.ts';
 import { anyTenant, defaultTenant, defaultTenants } from '../../../common/tenants.ts';
@@ -15,14 +17,16 @@ import { bodyKey, severityKey, severityLevelKey } from '../../../otlp/logs/store
 import type { ReadAccess } from '../../../otlp/services.ts';
 import { parseQuery } from '../../../query/language/parse-query.ts';
 import { everySpan, type TraceCondition } from '../../../query/language/query.ts';
+import { minFormatLevelForRuleAliases } from '../../../raft/format-level.ts';
 import type { QueryRule } from '../../../raft/types.ts';
 import type { Clock } from '../../../platform/clock.ts';
 import type { ClusterAdmin } from '../../../replication/cluster-admin.ts';
 import { type AlertRule, listTraceConjuncts } from '../../../service/alerts/alert-rule.ts';
 import { needsMinCount } from '../../../service/alerts/window-measurement.ts';
+import { rejectHashedComparisons } from '../../query/hashed-comparisons.ts';
 import { type AccessConfig, listAccessWarnings, listRequiredNames } from './access-warnings.ts';
 import { listLogicWarnings } from './logic-warnings.ts';
-import { listQueryNameWarnings, listRuleNameWarnings } from './name-warnings.ts';
+import { listQueryNameWarnings } from './name-warnings.ts';
 import { listRedactionWarnings } from './redaction-warnings.ts';
 import {
   getRuleInputs,
@@ -70,6 +74,15 @@ export class RuleChecker {
     this.#running = running;
   }
 
+  /** Throws if the rule needs the plain value of a hashed attribute. */
+  assertEvaluable(rule: AlertRule): void {
+    try {
+      rejectHashedComparisons(getRuleInputs(rule), this.#config.redaction);
+    } catch (error) {
+      throw new Error(`rule ${rule.alert}: ${toError(error).message}`, { cause: error });
+    }
+  }
+
   /** Without `canReadTenant`, the result reveals nothing about the rule's tenant, not even whether it exists. */
   listWarnings(rule: AlertRule, { canReadTenant = true } = {}): string[] {
     const [config, auth] = [this.#config, this.#deps.getAuthFile()];
@@ -77,12 +90,13 @@ export class RuleChecker {
     const fixedWarnings = this.#fixedWarnings.getOrInsertComputed(rule, () => [
       ...listLogicWarnings(rule),
       ...listTextWarnings(rule),
-      ...listRuleNameWarnings(rule.traces, rule.query),
+      ...listQueryNameWarnings(rule.traces),
       ...this.#checkFlags(inputs, 'rule'),
       ...checkPrices(rule, config),
     ]);
     const warnings = new Set([
       ...(canReadTenant || auth === null ? listAccessWarnings({ ...rule, subject: 'rule' }, config, auth) : []),
+      ...this.#checkFormatLevel(rule),
       ...this.#checkRetention(rule),
       ...this.#checkCells(rule, auth),
       ...fixedWarnings,
@@ -91,19 +105,34 @@ export class RuleChecker {
   }
 
   listArchiveRuleWarnings({ tenant, query }: QueryRule): string[] {
-    const traces = this.#archiveConditions.getOrInsertComputed(query, () => parseQuery(query, 'strict').traces);
+    const traces = this.#archiveConditions.getOrInsertComputed(query, () => parseQuery(query).traces);
     const auth = this.#deps.getAuthFile();
     const isForAll = tenant === anyTenant;
     const rule = { subject: 'rule', tenant: isForAll ? defaultTenant : tenant, traces } as const;
     return [
       ...(isForAll && auth !== null ? [] : listAccessWarnings(rule, this.#config, auth)),
       ...this.#checkFlags({ traces }, 'rule'),
-      ...listRuleNameWarnings(traces, query),
+      ...listQueryNameWarnings(traces),
     ].slice(0, maxWarnings);
   }
 
-  /** Reveals nothing about the tenants and services that the client cannot read. */
-  listQueryWarnings(inputs: QueryInputs, { tenants = defaultTenants, services }: ReadAccess): string[] {
+  /** Throws `bad-request` if the query needs the plain value of a hashed attribute. */
+  listQueryWarnings(inputs: QueryInputs, access: ReadAccess): string[] {
+    const { redaction } = this.#config;
+    rejectHashedComparisons(inputs, redaction);
+    const warnings = new Set([
+      ...this.listSourceWarnings(inputs, access),
+      ...(redaction === null ? [] : listRedactionWarnings(inputs, redaction, 'query')),
+      ...listQueryNameWarnings(inputs.traces),
+    ]);
+    return [...warnings].slice(0, maxWarnings);
+  }
+
+  /**
+   * Lists why the spans or log records that a query tests cannot arrive, or cannot be read by the client. Reveals nothing
+   * about the tenants and services that the client cannot read.
+   */
+  listSourceWarnings(inputs: QueryInputs, { tenants = defaultTenants, services }: ReadAccess): string[] {
     const { traces } = inputs;
     const auth = this.#deps.getAuthFile();
     const readableTraces: TraceCondition = services === null ? traces : { kind: 'some', spans: everySpan };
@@ -111,7 +140,7 @@ export class RuleChecker {
       listAccessWarnings({ subject: 'query', tenant, traces: readableTraces }, this.#config, auth),
     );
     const quote = (name: string): string => JSON.stringify(name.slice(0, 64));
-    const warnings = new Set([
+    return [
       ...(warningsByTenant.every(({ length }) => length > 0) ? warningsByTenant.flat() : []),
       ...listRequiredNames(traces, 'tenant')
         .filter((name) => !tenants.has(name) && !tenants.has(anyTenant))
@@ -122,10 +151,8 @@ export class RuleChecker {
       ...listRequiredNames(traces, 'service')
         .filter((name) => services?.has(name) === false)
         .map((name) => `The query tests the service ${quote(name)}, which this client may not read.`),
-      ...this.#checkFlags(inputs, 'query'),
-      ...listQueryNameWarnings(traces),
-    ]);
-    return [...warnings].slice(0, maxWarnings);
+      ...checkLogPolicy(inputs, this.#config.logs, 'query'),
+    ];
   }
 
   /** Checks the flags that decide what is stored. */
@@ -135,6 +162,16 @@ export class RuleChecker {
       ...(redaction === null ? [] : listRedactionWarnings(inputs, redaction, subject)),
       ...checkLogPolicy(inputs, logs, subject),
     ];
+  }
+
+  #checkFormatLevel(rule: AlertRule): string[] {
+    const dependsOnLevel = rule.level16 !== undefined || rule.isLevel16 === true;
+    const level = dependsOnLevel ? (this.#running?.cluster.status.formatLevel ?? null) : null;
+    return level === null || level >= minFormatLevelForRuleAliases
+      ? []
+      : [
+          `Until the cluster reaches format level ${minFormatLevelForRuleAliases}, the rule has the meaning that it has in 1.2.0, and differs from a search. Finish the upgrade.`,
+        ];
   }
 
   #checkRetention(rule: AlertRule): string[] {

@@ -14,7 +14,10 @@ export interface QueryInputs {
   readonly keys?: readonly string[];
 }
 
-/** Resolves with the reasons why the settings of the cluster make a client's query ineffective. */
+/**
+ * Resolves with the reasons why the settings of the cluster make a client's query ineffective. Rejects with
+ * `bad-request` if the query needs the plain value of a hashed attribute.
+ */
 export type QueryChecker = (inputs: QueryInputs, access: ReadAccess) => Promise<readonly string[]>;
 
 /** What a warning calls the owner of the inputs. */

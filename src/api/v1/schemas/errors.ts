@@ -16,6 +16,7 @@ const error = object({
   position: [integer.optional(), 'For an invalid query, the offset of the error.'],
   length: [integer.optional(), 'For an invalid query, the length of the invalid part.'],
   suggestion: [string.nullish(), 'For an invalid query, a corrected query, or null.'],
+  hashedKey: [string.optional(), 'For a query that needs the plain value of a hashed attribute, that attribute.'],
   canEstimate: [boolean.optional(), 'For an aggregation with too many distinct values, true: use `estimate=true`.'],
   needsArchive: [boolean.optional(), 'True if the time range needs the archive, which cannot answer this read.'],
   logFromMs: [

@@ -4,6 +4,8 @@ import type { DeletionGap, DeletionPreview } from '../../../common/api-types.ts'
 import { limits } from '../../../common/limits.ts';
 import { defaultTenant, strictTenantsHeader, tenantHeader } from '../../../common/tenants.ts';
 import { readFlagFile } from '../../../config/settings.ts';
+import { combineOperands } from '../../../query/language/query.ts';
+import { allTime } from '../../../query/time/time-range.ts';
 import { Visibility } from '../../../query/visibility.ts';
 import { createGap } from '../../../service/deletion/gaps.ts';
 import { TraceIdList } from '../../../service/trace-id-list.ts';
@@ -26,8 +28,9 @@ export interface TenantMatches {
 interface BackupSearch {
   readonly url: string;
   readonly locations: readonly string[];
-  /** The body of the search in the cluster. */
-  readonly body: object;
+  /** The bodies of the searches in the cluster, which have the same time range. */
+  readonly bodies: readonly object[];
+  readonly includesLogSources: boolean;
   /** When that search started, so that relative times mean the same. */
   readonly startMs: number;
   readonly keyPath: string | null;
@@ -40,9 +43,14 @@ interface BackupSearch {
  */
 export async function addBackupMatches(
   clusterSearches: readonly TenantMatches[],
-  { url, locations, body, startMs, keyPath, allTenants }: BackupSearch,
+  { url, locations, bodies, includesLogSources, startMs, keyPath, allTenants }: BackupSearch,
 ): Promise<{ readonly searches: readonly TenantMatches[]; readonly gaps: readonly DeletionGap[] }> {
-  const criteria = parseDeletionCondition(body, startMs);
+  const parts = bodies.map((body) => parseDeletionCondition(body, startMs));
+  const traces = combineOperands(
+    'or',
+    parts.map(({ query }) => query.traces),
+  );
+  const criteria = { query: { traces, lastMs: null }, time: parts[0]?.time ?? allTime, includesLogSources };
   assertSearchable(criteria.query);
   const hashKey = keyPath === null ? null : Buffer.from(readFlagFile('redact-key-file', keyPath, readTextFile));
   const searches = new Map(

@@ -1,11 +1,14 @@
 /**
- * `quorate trace delete`: deletes one trace, or all traces that match a condition. For a condition, it first reports
- * the matches, and deletes exactly those once the user confirms their number. It prints every gap (data that the
+ * `quorate trace delete`: deletes one trace, a list of traces, or all that match a condition or a list of values. Except
+ * for one trace, it first reports the matches, and deletes exactly those once the user confirms their number. It prints every gap (data that the
  * search or deletion did not cover), and exits with code 1 if a match may remain readable.
  */
 import { connectionSettings } from '../../../config/client-flags.ts';
 import { parseCount, parseDeletionTime, createBooleanSetting, createFileSetting } from '../../../config/flag-values.ts';
+import { QuorateError } from '../../../common/errors.ts';
 import { pluralize } from '../../../common/format.ts';
+import { versionHeader } from '../../../common/version.ts';
+import { gapsCoveredByTombstone } from '../../../service/deletion/deletion-resolver.ts';
 import { summarizeGaps } from '../../../service/deletion/gaps.ts';
 import { ConfigError, InvalidValue, defineSettings } from '../../../config/settings.ts';
 import type { DeletionPreviewChunk, DeletionPreview, DeletionGap, DeletionResult } from '../../../common/api-types.ts';
@@ -24,6 +27,7 @@ import {
   createTruncatedResponseError,
   fetchJson,
   fetchLines,
+  fetchResponse,
   clientTimeoutMs,
   type FetchOptions,
 } from '../../client/fetch-json.ts';
@@ -34,7 +38,9 @@ import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 import { formatQueryString } from '../../client/trace-pages.ts';
 import { assertServerHonorsTenant } from '../../client/tenant-selection.ts';
 import { searchRangeSettings } from './query-settings.ts';
-import { parseTraceIdArgument, traceIdArgs } from './trace-id-argument.ts';
+import { type DeletionSelection, selectTraceIds, selectValues } from './deletion-selection.ts';
+import { readTraceIdFile } from './list-files.ts';
+import { idsFileSetting, parseTraceIdArgument, traceIdArgs } from './trace-id-argument.ts';
 import { defaultTenant, strictTenantsHeader, tenantHeader } from '../../../common/tenants.ts';
 import { getSelectedTenants } from '../../client/credentials.ts';
 import { fetchStoredTenants } from './tenants.ts';
@@ -48,6 +54,8 @@ const idleTimeoutMs = clientTimeoutMs + limits.archiveSearchMs;
 const examples = `Examples:
   quorate trace delete 4bf92f3577b34da6a3ce929d0e0e4736          delete one trace immediately
   quorate trace delete --where user.id=4711 --ticket DSR-812     preview the matches, then confirm
+  quorate trace delete --ids-file traces.csv                     delete the traces in a list
+  quorate trace delete --values-key user.id --values-file users  delete the traces of many users
   quorate trace delete --where user.id=4711 --all-tenants        search every tenant
   quorate trace delete --where user.id=4711 --backup /backup     search a backup too`;
 
@@ -66,6 +74,24 @@ export const deleteSettings = defineSettings({
         : text,
     default: '<none>',
   },
+  'ids-file': idsFileSetting,
+  'values-file': {
+    ...createFileSetting(
+      'Deletes the traces in which --values-key has one of the values in this file: one on each line, or a CSV file with a column that is named like the key.',
+    ),
+    requires: 'values-key',
+  },
+  'values-key': {
+    kind: 'scalar',
+    placeholder: 'KEY',
+    description: 'The attribute whose values --values-file lists, for example user.id.',
+    requires: 'values-file',
+    parse: (text) => text,
+    default: '<none>',
+  },
+  'log-sources': createBooleanSetting(
+    'Also deletes the traces that match only by the resource or scope of a log record, which a search does not show.',
+  ),
   ticket: {
     kind: 'text',
     placeholder: 'TEXT',
@@ -82,8 +108,7 @@ export const deleteSettings = defineSettings({
     placeholder: 'DIR|s3://BUCKET/PREFIX,...',
     onRepeat: 'combine',
     description:
-      'With --where, also searches these backups, which can hold traces that have expired from the cluster. The next `quorate backup` removes the matches from them.',
-    requires: 'where',
+      'With --where or --values-file, also searches these backups, which can hold traces that have expired from the cluster. The next `quorate backup` removes the matches from them.',
     parse: (text) => {
       const locations = text.split(',').map((location) => backupSettings.to.parse(location));
       return locations.find((location) => location instanceof InvalidValue) ?? (locations as string[]);
@@ -103,12 +128,14 @@ export const deleteSettings = defineSettings({
   from: {
     ...searchRangeSettings.from,
     parse: parseDeletionTime,
-    description: 'With --where, matches only spans that started after this time: an age such as 1h, or a timestamp.',
+    description:
+      'With --where or --values-file, matches only spans that started after this time: an age such as 1h, or a timestamp.',
   },
   to: {
     ...searchRangeSettings.to,
     parse: parseDeletionTime,
-    description: 'With --where, matches only spans that started before this time: an age such as 1h, or a timestamp.',
+    description:
+      'With --where or --values-file, matches only spans that started before this time: an age such as 1h, or a timestamp.',
   },
   ...connectionSettings,
 });
@@ -120,13 +147,17 @@ export const traceDelete = defineClientCommand({
   settings: deleteSettings,
   epilogue: examples,
   run: async (settings, argv) => {
-    const { where: condition } = settings;
-    if ((typeof argv['trace-id'] === 'string') === (condition !== null))
-      throw new ConfigError('specify either a trace ID or --where CONDITION');
+    const { where: condition, 'ids-file': idsPath, 'values-file': valuesPath } = settings;
+    if ([argv['trace-id'], condition, idsPath, valuesPath].filter((given) => typeof given === 'string').length !== 1)
+      throw new ConfigError('specify either a trace ID or --where CONDITION, --ids-file FILE or --values-file FILE');
     if (settings['all-tenants'] && getSelectedTenants() !== null)
       throw new ConfigError('specify either --all-tenants or --tenant (QUORATE_TENANT), not both');
     await assertServerHonorsTenant(settings.url);
-    if (condition !== null) return deleteWhere(condition, settings);
+    if (condition !== null) return deleteWhere({ conditions: [condition], isVerbatim: false }, settings);
+    if (valuesPath !== null) return deleteWhere(selectValues(valuesPath, settings['values-key'] ?? ''), settings);
+    if (settings.backup !== null)
+      throw new ConfigError('--backup requires --where or --values-file: IDs are purged from every backup');
+    if (idsPath !== null) return deleteListedTraces(readTraceIdFile(idsPath), settings);
     if (settings.from !== null || settings.to !== null || settings.confirm !== null)
       throw new ConfigError(
         '--from, --to and --confirm require --where: a trace ID deletes the whole trace immediately',
@@ -187,18 +218,53 @@ async function deleteById(traceId: string, settings: DeleteSettings): Promise<vo
   requireCompleteDeletion(gaps);
 }
 
-async function deleteWhere(condition: string, settings: DeleteSettings): Promise<void> {
+/** Also records the IDs that are not found, as `deleteById` does. */
+async function deleteListedTraces(ids: readonly string[], settings: DeleteSettings): Promise<void> {
+  if (settings.from !== null || settings.to !== null)
+    throw new ConfigError('--from and --to require --where or --values-file: a trace ID deletes the whole trace');
+  if (ids.length > limits.deletionTracesMax)
+    throw new ConfigError(`--ids-file lists more than ${limits.deletionTracesMax} traces: split the file`);
+  const scope = await resolveScope(settings);
+  const traceIds = new TraceIdList();
+  traceIds.add(ids);
+  const targets: TenantMatches[] = [];
+  for (const tenant of scope.tenants) {
+    const { preview } = await findMatches(selectTraceIds(ids), tenant, settings);
+    const found = `${formatTraceCount(preview.traces, preview.spans)} ${preview.traces === 1 ? 'was' : 'were'} found`;
+    process.stdout.write(
+      `Of ${pluralize(ids.length, 'listed ID')}, ${found}${preview.tenants ? ` in ${formatTenants(preview.tenants)}` : ''}.\n`,
+    );
+    if (preview.traces < ids.length)
+      process.stdout.write(
+        'The other IDs will be recorded too, so that their traces are purged from backups and their new spans are rejected.\n',
+      );
+    targets.push({ tenant, preview, traceIds });
+  }
+  const searchGaps = targets
+    .flatMap(({ preview }) => preview.gaps)
+    .filter(({ reason }) => !gapsCoveredByTombstone.has(reason));
+  const gaps = [...scope.gaps, ...searchGaps];
+  printGaps(gaps);
+  if (settings.confirm !== null && settings.confirm !== ids.length)
+    throw new CommandError(
+      `--confirm is ${settings.confirm}, but the file lists ${formatTraceCount(ids.length)}: nothing was deleted`,
+    );
+  if (settings.confirm !== null || (await promptForCount(ids.length))) await deleteMatches(targets, gaps, settings);
+  else requireCompleteDeletion(gaps, 'nothing was deleted, and ');
+}
+
+async function deleteWhere(selection: DeletionSelection, settings: DeleteSettings): Promise<void> {
   const scope = await resolveScope(settings);
   const [clusterSearches, startMs] = [[] as TenantMatches[], Date.now()];
   for (const tenant of scope.tenants) {
-    const traceIds = new TraceIdList();
-    const preview = await findMatches(condition, tenant, settings, traceIds).catch((error: unknown) =>
-      reportQueryError(condition, error),
-    );
-    if (preview === undefined) return;
-    clusterSearches.push({ tenant, preview, traceIds });
+    const search = await findMatches(selection, tenant, settings).catch((error: unknown) => {
+      if (selection.isVerbatim) throw error;
+      reportQueryError(selection.conditions.join(''), error);
+    });
+    if (search === undefined) return;
+    clusterSearches.push(search);
   }
-  const { searches, gaps: searchGaps } = await searchBackups(clusterSearches, condition, settings, startMs);
+  const { searches, gaps: searchGaps } = await searchBackups(clusterSearches, selection, settings, startMs);
   const searchedTenants = searches.flatMap(({ preview }) => preview.tenants ?? []);
   if (searchedTenants.length > 0) process.stdout.write(`Searched ${formatTenants(searchedTenants)}.\n`);
   const gaps = [...scope.gaps, ...(await addBackupNames(settings.url, searchGaps))];
@@ -207,6 +273,16 @@ async function deleteWhere(condition: string, settings: DeleteSettings): Promise
     requireCompleteDeletion(gaps, 'nothing was deleted, and ');
     return;
   }
+  await deleteMatches(matches, gaps, settings);
+}
+
+/** `printedGaps` are those of the search. */
+async function deleteMatches(
+  matches: readonly TenantMatches[],
+  printedGaps: readonly DeletionGap[],
+  settings: DeleteSettings,
+): Promise<void> {
+  const gaps = [...printedGaps];
   const printedMessages = new Set(gaps.map(formatGap));
   await deleteInEach(matches, async ({ tenant, preview, traceIds }) => {
     const path = `${deletionsPath}${formatQueryString({ ticket: settings.ticket, spans: String(preview.spans) })}`;
@@ -230,7 +306,7 @@ const createSearchBody = (condition: string, { from, to }: DeleteSettings): obje
 
 async function searchBackups(
   searches: readonly TenantMatches[],
-  condition: string,
+  { conditions }: DeletionSelection,
   settings: DeleteSettings,
   startMs: number,
 ) {
@@ -238,8 +314,17 @@ async function searchBackups(
   if (locations === null) return { searches, gaps: searches.flatMap(({ preview }) => preview.gaps) };
   // Loaded on demand, because it includes the query engine.
   const { addBackupMatches } = await import('./backup-matches.ts');
-  const body = createSearchBody(condition, settings);
-  const result = await addBackupMatches(searches, { url, locations, body, startMs, keyPath, allTenants });
+  const bodies = conditions.map((condition) => createSearchBody(condition, settings));
+  const includesLogSources = settings['log-sources'];
+  const result = await addBackupMatches(searches, {
+    url,
+    locations,
+    bodies,
+    includesLogSources,
+    startMs,
+    keyPath,
+    allTenants,
+  });
   process.stdout.write(`Searched the cluster and ${locations.join(', ')}.\n`);
   return result;
 }
@@ -276,8 +361,10 @@ async function confirmMatches(
   for (const { tenant, preview } of matches)
     process.stdout.write(`${tenant === null ? '' : `${sanitizeForTerminal(tenant)}: `}${formatMatches(preview)}\n`);
   printGaps(gaps);
-  if (confirmedCount !== null) return true;
-  const count = traceCount === 0 ? retryCount : traceCount;
+  return confirmedCount !== null || promptForCount(traceCount === 0 ? retryCount : traceCount);
+}
+
+async function promptForCount(count: number): Promise<boolean> {
   const isInteractive = process.stdin.isTTY && process.stdout.isTTY;
   if (count > 0 && isInteractive && (await promptUser(`Type ${count} to confirm: `)) === String(count)) return true;
   const hint = count === 0 || isInteractive ? '' : ` Add --confirm ${count} to delete ${count === 1 ? 'it' : 'them'}.`;
@@ -285,20 +372,28 @@ async function confirmMatches(
   return false;
 }
 
-/** Returns the totals of the matches, and adds their IDs to `traceIds`. */
+/** Finds the traces that match any condition of the selection. */
 async function findMatches(
-  condition: string,
+  { conditions, isVerbatim }: DeletionSelection,
   tenant: string | null,
   settings: DeleteSettings,
-  traceIds: TraceIdList,
-): Promise<DeletionPreview> {
+): Promise<TenantMatches> {
+  const bodies = conditions.map((condition) => createSearchBody(condition, settings));
+  await assertServerAgrees(settings.url, bodies, isVerbatim);
+  const path = `${deletionsPath}/found${formatQueryString({ verbatim: isVerbatim ? 'true' : null, logSources: settings['log-sources'] ? 'true' : null })}`;
+  const traceIds = new TraceIdList();
+  const seenIds = new Set<string>();
+  const addIds = (ids: readonly string[]): void => {
+    if (bodies.length === 1) return traceIds.add(ids);
+    traceIds.add(ids.filter((id) => !seenIds.has(id)));
+    for (const id of ids) seenIds.add(id);
+  };
   const bar = new ProgressBar();
-  const [{ url }, body] = [settings, createSearchBody(condition, settings)];
-  try {
-    for await (const line of fetchLines(url, `${deletionsPath}/found`, createRequestOptions(tenant, body))) {
+  const search = async (body: object): Promise<DeletionPreview> => {
+    for await (const line of fetchLines(settings.url, path, createRequestOptions(tenant, body))) {
       const chunk = line as DeletionPreviewChunk | DeletionPreview;
       if (!('traceIds' in chunk)) return chunk;
-      traceIds.add(chunk.traceIds);
+      addIds(chunk.traceIds);
       if (traceIds.size > limits.deletionTracesMax)
         throw new CommandError(
           `more than ${limits.deletionTracesMax} traces match: delete them in batches with --from and --to`,
@@ -307,10 +402,41 @@ async function findMatches(
         chunk.searchedTo === null ? '' : `, searched back to ${formatShortTime(Number(chunk.searchedTo) / 1e6)}`;
       bar.showStatus(`${formatTraceCount(traceIds.size)}${searchedRange}`);
     }
+    throw createTruncatedResponseError(settings.url);
+  };
+  const previews: DeletionPreview[] = [];
+  try {
+    for (const body of bodies) previews.push(await search(body));
   } finally {
     bar.clear();
   }
-  throw createTruncatedResponseError(url);
+  const preview = previews.reduce(addPreviews);
+  if (bodies.length === 1 || preview.traces === traceIds.size) return { tenant, preview, traceIds };
+  // The spans of a trace that matches several conditions were counted more than once.
+  const recount = await findMatches(selectTraceIds([...seenIds]), tenant, settings);
+  return { tenant, preview: { ...preview, traces: traceIds.size, spans: recount.preview.spans }, traceIds };
+}
+
+const addPreviews = (a: DeletionPreview, b: DeletionPreview): DeletionPreview => ({
+  ...a,
+  ...b,
+  traces: a.traces + b.traces,
+  spans: a.spans + b.spans,
+  matching: a.matching + b.matching,
+  ...summarizeGaps([...a.gaps, ...b.gaps]),
+});
+
+/** Rejects if the server runs release 1.2.0, which has no version header, and would interpret a search differently. */
+async function assertServerAgrees(url: string, bodies: readonly object[], isVerbatim: boolean): Promise<void> {
+  const liveness = await fetchResponse(url, '/livez', {}).catch(() => null);
+  if (liveness === null || liveness.headers.has(versionHeader)) return;
+  // Loaded on demand, because it includes the query engine.
+  const { assertSameMeaningInPreviousRelease } = await import('../../../api/deletion/previous-release.ts');
+  try {
+    for (const body of bodies) assertSameMeaningInPreviousRelease(body, { isVerbatim });
+  } catch (error) {
+    throw error instanceof QuorateError ? new CommandError(error.message) : error;
+  }
 }
 
 function formatNoMatch(gaps: readonly DeletionGap[]): string {

@@ -1,20 +1,24 @@
 /** `quorate trace hold`, `release` and `holds`: manage legal holds, which keep traces from expiring in the archive. */
 import { connectionSettings, ticketSetting } from '../../../config/client-flags.ts';
 import { createBooleanSetting } from '../../../config/flag-values.ts';
-import { defineSettings } from '../../../config/settings.ts';
+import { toError } from '../../../common/errors.ts';
+import { pluralize } from '../../../common/format.ts';
+import { ConfigError, defineSettings } from '../../../config/settings.ts';
 import { formatTraceNotFound } from '../../client/fetch-trace.ts';
 import type { Hold } from '../../../store/log/archive-record.ts';
 import { formatTenantSuffix } from '../../../store/log/hold-list.ts';
 import { defaultTenant } from '../../../common/tenants.ts';
 import { defineClientCommand } from '../../client/client-command.ts';
-import { fetchJson, type FetchOptions, getPartialResult } from '../../client/fetch-json.ts';
+import { CommandError } from '../../command.ts';
+import { fetchJson, type FetchOptions, getPartialResult, hasErrorCode } from '../../client/fetch-json.ts';
 import { fetchLinearizableOrStale } from '../../client/linearizable-read.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { formatTable } from '../../output/table.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 import { assertServerHonorsTenant } from '../../client/tenant-selection.ts';
-import { parseTraceIdArgument, traceIdArgs } from './trace-id-argument.ts';
+import { readTraceIdFile } from './list-files.ts';
+import { idsFileSetting, parseTraceIdArgument, traceIdArgs } from './trace-id-argument.ts';
 
 interface HoldsResponse {
   /** Only a gateway with --cells reports `cells`. */
@@ -24,6 +28,7 @@ interface HoldsResponse {
 const holdsPath = '/api/v1/cluster/holds';
 
 export const holdSettings = defineSettings({
+  'ids-file': idsFileSetting,
   ticket: {
     ...ticketSetting,
     description: 'Ticket or reason for the legal hold, for example "case 12".',
@@ -33,6 +38,7 @@ export const holdSettings = defineSettings({
 });
 
 export const releaseSettings = defineSettings({
+  'ids-file': idsFileSetting,
   ticket: {
     ...ticketSetting,
     description: 'Ticket of the legal hold to release. Required if the trace has several holds.',
@@ -47,38 +53,36 @@ const holdsSettings = defineSettings({
 });
 
 export const traceHold = defineClientCommand({
-  command: 'hold <trace-id>',
+  command: 'hold [trace-id]',
   describe: 'Place a legal hold that keeps a trace in the archive regardless of --archive-keep',
   args: traceIdArgs,
   settings: holdSettings,
-  run: async ({ url, ticket }, argv) => {
-    const traceId = parseTraceIdArgument(argv);
-    await assertServerHonorsTenant(url);
-    const notFoundMessage = formatTraceNotFound(traceId);
-    const holds = await requestHolds(url, holdsPath, { body: { traceId, ticket }, notFoundMessage });
-    process.stdout.write(`Trace ${traceId}${describeTenant(holds)} is held for ${formatTickets(holds)}.\n`);
-  },
+  run: ({ url, ticket, 'ids-file': idsPath }, argv) =>
+    changeHolds({ url, idsPath, argv, outcome: 'held' }, async (traceId) => {
+      const notFoundMessage = formatTraceNotFound(traceId);
+      const holds = await requestHolds(url, holdsPath, { body: { traceId, ticket }, notFoundMessage });
+      process.stdout.write(`Trace ${traceId}${describeTenant(holds)} is held for ${formatTickets(holds)}.\n`);
+    }),
 });
 
 export const traceRelease = defineClientCommand({
-  command: 'release <trace-id>',
+  command: 'release [trace-id]',
   describe: 'Release a legal hold, so that --archive-keep applies to the trace again',
   args: traceIdArgs,
   settings: releaseSettings,
-  run: async ({ url, ticket }, argv) => {
-    const traceId = parseTraceIdArgument(argv);
-    await assertServerHonorsTenant(url);
-    const query = ticket === null ? '' : `?ticket=${encodeURIComponent(ticket)}`;
-    const remainingHolds = await requestHolds(url, `${holdsPath}/${traceId}${query}`, {
-      method: 'DELETE',
-      notFoundMessage: `trace ${traceId} is not held: run \`quorate trace holds\` to list legal holds`,
-    });
-    process.stdout.write(
-      remainingHolds.length === 0
-        ? `Released trace ${traceId}.\n`
-        : `Released the hold. Trace ${traceId}${describeTenant(remainingHolds)} is still held for ${formatTickets(remainingHolds)}.\n`,
-    );
-  },
+  run: ({ url, ticket, 'ids-file': idsPath }, argv) =>
+    changeHolds({ url, idsPath, argv, outcome: 'released' }, async (traceId) => {
+      const query = ticket === null ? '' : `?ticket=${encodeURIComponent(ticket)}`;
+      const remainingHolds = await requestHolds(url, `${holdsPath}/${traceId}${query}`, {
+        method: 'DELETE',
+        notFoundMessage: `trace ${traceId} is not held: run \`quorate trace holds\` to list legal holds`,
+      });
+      process.stdout.write(
+        remainingHolds.length === 0
+          ? `Released trace ${traceId}.\n`
+          : `Released the hold. Trace ${traceId}${describeTenant(remainingHolds)} is still held for ${formatTickets(remainingHolds)}.\n`,
+      );
+    }),
 });
 
 export const traceHolds = defineClientCommand({
@@ -97,6 +101,33 @@ export const traceHolds = defineClientCommand({
     await printHolds(holds, json);
   },
 });
+
+interface HoldChange {
+  readonly url: string;
+  readonly idsPath: string | null;
+  readonly argv: Readonly<Record<string, unknown>>;
+  readonly outcome: 'held' | 'released';
+}
+
+/** A trace that the server rejects does not keep the others of a list from being held, but fails the command. */
+async function changeHolds(
+  { url, idsPath, argv, outcome }: HoldChange,
+  change: (traceId: string) => Promise<void>,
+): Promise<void> {
+  if ((typeof argv['trace-id'] === 'string') === (idsPath !== null))
+    throw new ConfigError('specify either a trace ID or --ids-file FILE');
+  const traceIds = idsPath === null ? [parseTraceIdArgument(argv)] : readTraceIdFile(idsPath);
+  await assertServerHonorsTenant(url);
+  let failureCount = 0;
+  for (const traceId of traceIds)
+    await change(traceId).catch((error: unknown) => {
+      if (idsPath === null || !hasErrorCode(error, 'not-found', 'conflict')) throw error;
+      failureCount += 1;
+      process.stderr.write(`${traceId}: ${sanitizeForTerminal(toError(error).message)}\n`);
+    });
+  if (failureCount > 0)
+    throw new CommandError(`${failureCount} of ${pluralize(traceIds.length, 'listed trace')} could not be ${outcome}`);
+}
 
 async function printHolds(holds: HoldsResponse['holds'], json: boolean): Promise<void> {
   if (holds.length === 0) return;

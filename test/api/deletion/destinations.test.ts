@@ -1,4 +1,4 @@
-/** In rules and deletions, `to` ignores the fallback destinations. */
+/** `to` reads the same destinations in searches, rules and deletions. */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import type { AlertBacktest, AlertTestResponse } from '../../../src/common/alert-types.ts';
 import { hourMs, minuteMs } from '../../../src/common/units.ts';
@@ -62,36 +62,38 @@ describe.each(['node', 'gateway'] as const)('on a %s', (server) => {
   }
 
   test.each([
-    ['to:rates', 'named', 'named url queue'],
-    ['to:ra*', 'named', 'named url queue'],
-    ['to:/^10/', '', 'peer'],
-    ['to:*', 'named both', 'named both url queue peer'],
-    ['to:""', 'url queue peer none', 'none'],
-    ['-to:rates', 'both url queue peer none', 'both peer none'],
-    ['to:ledger or http.url=https://rates/*', 'both url', 'both url'],
-  ])('%s selects [%s] in rules and deletions, and [%s] in a search', async (query, selected, found) => {
+    ['to:rates', 'named url queue'],
+    ['to:ra*', 'named url queue'],
+    ['to:/^10/', 'peer'],
+    ['to:*', 'named both url queue peer'],
+    ['to:""', 'none'],
+    ['-to:rates', 'both peer none'],
+    ['to:ledger or http.url=https://rates/*', 'both url'],
+  ])('%s selects [%s] in searches, rules and deletions', async (query, selected) => {
     const traceIds = toTraceIds(selected);
+    expect(await search(query)).toEqual(traceIds);
     expect(await previewDeletion({ url: urls[server] }, { where: query })).toMatchObject({ traceIds });
     expect((await backtest({ query })).map(({ traceId = '' }) => traceId).toSorted()).toEqual(traceIds);
     expect(await measure(query, 'count')).toBe(traceIds.length);
-    expect(await search(query)).toEqual(toTraceIds(found));
-    expect(await search(query.replace('to:', 'quorate.primary_to:'))).toEqual(traceIds);
   });
 
-  test.each(['to', 'root.to'])('distinct(%s) does not tell apart the calls without a primary address', async (key) => {
-    const name = `distinct(${key})`;
-    expect(await measure('-server.address=* -peer.service=*', name)).toBe(
-      await measure('-*=rates -http.url=* -network.peer.address=*', name),
-    );
-    expect(await measure('server.address=* or peer.service=*', name)).toBe(2);
+  test.each(['to', 'root.to'])('distinct(%s) counts the fallback destinations', async (key) => {
+    expect(await measure('to:*', `distinct(${key})`)).toBe(3);
+  });
+
+  test('a deletion excludes a span that starts at the end of its range', async () => {
+    const preview = (toNanos: bigint) =>
+      previewDeletion({ url: urls[server] }, { where: 'to:ledger', from: String(startNs - 1n), to: String(toNanos) });
+    expect((await preview(startNs)).traceIds).toEqual([]);
+    expect((await preview(startNs + 1n)).traceIds).toEqual(toTraceIds('both'));
   });
 });
 
-test('a deletion by to: is not affected by the redaction of URLs', async () => {
+test('a deletion by to: reports the calls whose URL was removed', async () => {
   const redaction = { remove: ['http.url'], hash: [], hashKey: Buffer.alloc(32), cards: false, prompts: false };
   const node = await TestNode.start({ redaction });
   onTestFinished(() => node.stop());
   await sendSpans(node.url, spans);
   const preview = await previewDeletion(node, { where: 'to:rates' });
-  expect([preview.traceIds, listBlockingReasons(preview)]).toEqual([toTraceIds('named'), []]);
+  expect([preview.traceIds, listBlockingReasons(preview)]).toEqual([toTraceIds('named queue'), ['removed-attribute']]);
 });
