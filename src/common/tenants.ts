@@ -3,11 +3,11 @@ import { badRequest } from './errors.ts';
 
 /** The tenant of all spans that were stored without one. */
 export const defaultTenant = 'default';
-/** In a client's list of tenants, grants all of them. */
+/** In a client's list of tenants, grants all of them. In a request's, selects all of them. */
 export const anyTenant = '*';
 /** Names one tenant, or several that are separated by `|`, as in Grafana Tempo. */
 export const tenantHeader = 'x-scope-orgid';
-/** Makes a server reject a request whose `tenantHeader` it would otherwise ignore. See strict-tenants.ts. */
+/** Makes a server reject an export whose `tenantHeader` it would otherwise ignore. See strict-tenants.ts. */
 export const strictTenantsHeader = 'quorate-strict-tenants';
 /** The value of `strictTenantsHeader` with which a gateway reports that its client did not select the tenant. */
 export const implicitTenantValue = 'implicit';
@@ -31,7 +31,7 @@ export interface TenantList {
   /** The tenants that the client has been granted by name, which excludes `anyTenant`. */
   readonly tenants: readonly string[];
   readonly canSelectAny: boolean;
-  /** The tenants that a read with the same headers covers. Empty if they cannot be read together. */
+  /** The tenants that a read with the same headers covers, or `anyTenant`. Empty if they cannot be read together. */
   readonly selected: readonly string[];
 }
 
@@ -40,10 +40,12 @@ export const defaultTenants: ReadonlySet<string> = new Set([defaultTenant]);
 /** Returns the tenant that a write or an admin request applies to. Throws `bad-request` if there are several. */
 export function requireOneTenant({
   tenants = defaultTenants,
+  mustSelectTenant = false,
 }: {
   readonly tenants?: ReadonlySet<string> | undefined;
+  readonly mustSelectTenant?: boolean;
 }): string {
-  const [tenant] = tenants;
-  if (tenant !== undefined && tenants.size === 1) return tenant;
+  const [tenant = anyTenant] = tenants;
+  if (tenant !== anyTenant && tenants.size === 1 && !mustSelectTenant) return tenant;
   throw badRequest('this request applies to a single tenant: name it in the X-Scope-OrgID header, or with --tenant');
 }

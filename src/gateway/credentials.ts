@@ -7,10 +7,15 @@
  * `--tenant-header`. A gateway that authorizes clients therefore names the tenants itself, and never passes on the
  * client's X-Scope-OrgID header.
  */
-import type { IncomingHttpHeaders } from 'node:http';
-import { type Authorizer, gatewayHeader, type Principal } from '../api/auth/authorizer.ts';
+import {
+  type Authorizer,
+  gatewayHeader,
+  type Principal,
+  type RequestMetadata,
+  type Role,
+} from '../api/auth/authorizer.ts';
 import { digestServices, strictServicesHeader } from '../api/auth/strict-services.ts';
-import { withStrictAccessCheck } from '../api/auth/strict-tenants.ts';
+import { isTenantHeaderBinding, withStrictAccessCheck } from '../api/auth/strict-tenants.ts';
 import type { UserResolver } from '../api/auth/users.ts';
 import { badRequest, QuorateError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
@@ -58,10 +63,9 @@ export function createGatewayAuthorizer(
         const { authorization = session == null ? undefined : `Bearer ${session}` } = request.headers;
         // The gateway serves the list of tenants itself, so the size limit of the tenant header must not apply.
         if (request.readsNoSpans === true && principal.grantedTenants !== undefined) return principal;
-        // The nodes may have tenants although the gateway has none. Its administrators then cannot select one.
-        const scope =
-          role === 'admin' && principal.tenants === undefined ? ({ isTenantOmitted: true } as const) : principal;
-        const tenantHeaders = hasAuthFile ? createTenantHeaders(scope) : copyTenantHeaders(request.headers);
+        const tenantHeaders = hasAuthFile
+          ? createTenantHeaders(getScope(principal, request, role))
+          : copyTenantHeaders(request, role);
         // Only reads need the nodes to enforce the client's service restrictions. The gateway itself enforces the
         // services that a client may write, and rejects admin routes that expose spans.
         if (role !== 'read' || principal.services === null)
@@ -74,11 +78,16 @@ export function createGatewayAuthorizer(
   };
 }
 
-function createTenantHeaders({
-  tenants,
-  grantedTenants,
-  isTenantOmitted,
-}: Pick<Principal, 'tenants' | 'grantedTenants' | 'isTenantOmitted'>): UpstreamHeaders {
+type TenantScope = Pick<Principal, 'tenants' | 'grantedTenants' | 'isTenantOmitted'>;
+
+function getScope(principal: Principal, { headers, url = '' }: RequestMetadata, role: Role): TenantScope {
+  // The nodes may have tenants although the gateway has none.
+  if (role === 'admin' && principal.tenants === undefined && !headers[tenantHeader]) return { isTenantOmitted: true };
+  // Nodes of 1.2.0 reject `anyTenant`, but their status must stay readable during an upgrade. It has no spans.
+  return principal.tenants?.has(anyTenant) === true && url.startsWith('/api/v1/cluster') ? {} : principal;
+}
+
+function createTenantHeaders({ tenants, grantedTenants, isTenantOmitted }: TenantScope): UpstreamHeaders {
   const names = tenants === undefined ? defaultTenant : formatTenantHeader(tenants);
   if (isTenantOmitted === true && names === defaultTenant)
     return {
@@ -98,10 +107,10 @@ export function withTenant(credentials: UpstreamHeaders, tenant: string): Upstre
   return { ...otherHeaders, ...createTenantHeaders({ tenants: new Set([tenant]) }) };
 }
 
-function copyTenantHeaders(headers: IncomingHttpHeaders): UpstreamHeaders {
-  const { [tenantHeader]: names, [strictTenantsHeader]: strictHeaderValue } = headers;
+function copyTenantHeaders(request: RequestMetadata, role: Role): UpstreamHeaders {
+  const { [tenantHeader]: names } = request.headers;
   if (names === undefined) return {};
-  const isStrict = strictHeaderValue !== undefined && names !== defaultTenant;
+  const isStrict = isTenantHeaderBinding(request, role) && names !== defaultTenant;
   return { [tenantHeader]: String(names), ...(isStrict && { [strictTenantsHeader]: '1' }) };
 }
 

@@ -118,7 +118,7 @@ test("shows the spans of all the user's tenants if no tenant is selected", async
 
 test('lets a user with all tenants type a name', async () => {
   const page = await openAs('ops', '/ui/');
-  await getSwitcher(page).getByText('Tenant: default').click();
+  await getSwitcher(page).locator('summary', { hasText: 'All tenants' }).click();
   await page.getByLabel('Tenant name').fill('not valid');
   await page.getByText('A name must be').waitFor();
   await page.getByLabel('Tenant name').fill('staging');

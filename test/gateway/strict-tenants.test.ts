@@ -78,7 +78,7 @@ test.each([
     const headers = header === null ? {} : { [tenantHeader]: header };
     expect(await grpc.export(body, { headers })).toMatchObject({ code });
     const services = await grpc.call('/jaeger.api_v3.QueryService/GetServices', Buffer.alloc(0), { headers });
-    expect(services.code).toBe(code === ok ? ok : permissionDenied);
+    expect(services.code).toBe(code === ok && header === null ? ok : permissionDenied);
     grpc.close();
     const found: string[] = [];
     for (const tenant of ['default', 'prod', 'staging'])

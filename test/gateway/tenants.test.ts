@@ -154,8 +154,8 @@ describe.each(setups)('$cellCount cells with $nodeFlag, --auth on the gateway: $
       `/tempo/api/metrics/query_range?q=${encodeURIComponent('{} | rate() by (resource.service.name)')}&since=1h`,
       '/zipkin/api/v2/services',
     ];
-    for (const selection of [['prod'], ['default', 'staging']]) {
-      const headers = asTenant(selection.join('|'));
+    for (const selection of [['prod'], ['default', 'staging'], tenants]) {
+      const headers = selection === tenants ? asClient('proxy') : asTenant(selection.join('|'));
       for (const path of paths) expect(findOwners(await read(path, headers)), path).toEqual(selection);
       const request = Buffer.concat([Buffer.of(0x0a, traceId.length), Buffer.from(traceId)]);
       const { messages } = await grpc.readStream('/jaeger.api_v3.QueryService/GetTrace', request, headers);
@@ -202,11 +202,12 @@ describe.each(setups)('$cellCount cells with $nodeFlag, --auth on the gateway: $
 
   test("a client cannot exceed its entry's tenants", async () => {
     for (const [headers, expected] of [
-      [asClient('legacy', 'prod'), ['default']],
+      [asClient('legacy'), ['default']],
+      [asClient('legacy', 'prod'), []],
       [asClient('prod'), ['prod']],
       [asClient('prod', 'staging'), []],
       [asClient('both'), ['prod', 'staging']],
-      [asClient('proxy'), ['default']],
+      [asClient('proxy'), tenants],
     ] as const)
       expect(findOwners(await read(`/api/v1/traces/${traceId}`, headers)), headers[tenantHeader]).toEqual(expected);
     const spans = [createSpan('rejected', 'shop')];

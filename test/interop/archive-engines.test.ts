@@ -54,7 +54,14 @@ beforeAll(async () => {
   await waitUntilArchived(node, 8);
   const query = 'q=service:payment&measure=sum(amount)&by=currency&from=0&archive=true';
   expect(
-    (await (await fetch(`${node.url}/api/v1/export/groups?${query}`)).text()).trim().split(/\r?\n/).slice(1),
+    (
+      await (
+        await fetch(`${node.url}/api/v1/export/groups?${query}`, { headers: { 'x-scope-orgid': 'default' } })
+      ).text()
+    )
+      .trim()
+      .split(/\r?\n/)
+      .slice(1),
   ).toEqual(['EUR,6.5', 'USD,4.5']);
   const [day, lateDay] = [toDay(startMs), toDay(startMs - 10 * dayMs)];
   scenarios = [

@@ -69,8 +69,7 @@ export const resolveSettings = (settings: NodeEnvironment, directory: string): N
     Object.entries(settings).map(([name, value]) => [name, pathSettings.has(name) ? join(directory, value) : value]),
   );
 
-export const toTenantHeaders = (tenant: string): Record<string, string> =>
-  tenant === 'default' ? {} : { [tenantHeader]: tenant };
+export const toTenantHeaders = (tenant: string): Record<string, string> => ({ [tenantHeader]: tenant });
 
 /** Hashes the encoded spans of a trace, in any order. */
 export const digestSpans = (spans: Iterable<string>): string =>
@@ -109,7 +108,9 @@ export async function searchTraceIds(url: string, q: string): Promise<string[]> 
   const parameters = new URLSearchParams({ q, limit: '100', archive: 'false', ...fixtureRange });
   const traceIds: string[] = [];
   for (;;) {
-    const response = await fetch(`${url}/api/v1/traces?${parameters.toString()}`);
+    const response = await fetch(`${url}/api/v1/traces?${parameters.toString()}`, {
+      headers: toTenantHeaders('default'),
+    });
     if (!response.ok) throw new Error(`the search for ${q} failed with ${response.status}: ${await response.text()}`);
     const { traces, next } = (await response.json()) as { traces: { traceId: string }[]; next: string | null };
     traceIds.push(...traces.map(({ traceId }) => traceId));
@@ -124,6 +125,8 @@ export async function checkSearches(url: string, searches: FixtureManifest['sear
 }
 
 export async function fetchHeldTraceIds(url: string): Promise<string[]> {
-  const { holds } = (await (await fetch(`${url}/api/v1/cluster/holds`)).json()) as { holds: { traceId: string }[] };
+  const { holds } = (await (
+    await fetch(`${url}/api/v1/cluster/holds`, { headers: toTenantHeaders('default') })
+  ).json()) as { holds: { traceId: string }[] };
   return holds.map(({ traceId }) => traceId).toSorted();
 }

@@ -30,7 +30,7 @@ async function recordArchivedTraces(recording: Recording): Promise<void> {
   await recording.waitUntilArchived(sentMs);
   await recording.hold('held');
   writeFileSync(join(directory, 'checkpoint'), await recording.run(['checkpoint', '--url', url]));
-  const proof = await recording.run(['trace', 'prove', deriveTraceId('proven'), '--url', url]);
+  const proof = await recording.run(['trace', 'prove', deriveTraceId('proven'), '--tenant', 'default', '--url', url]);
   writeFileSync(join(directory, 'proof'), proof);
   await recording.run(['proof', 'verify', 'proof', '--checkpoint', 'checkpoint']);
   await recording.delete('purged-from-archive');

@@ -243,6 +243,8 @@ export class Recording implements AsyncDisposable {
     const isPurged = async (): Promise<boolean> => {
       const { deletions } = await getJson<{ deletions: { nodes: { state: string }[] }[] }>(
         `${this.url}/api/v1/deletions`,
+        {},
+        toTenantHeaders('default'),
       );
       return deletions.every(({ nodes }) => nodes.every(({ state }) => state === 'clean'));
     };

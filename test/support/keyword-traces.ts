@@ -12,7 +12,7 @@ export async function sendKeywordTrace(url: string, keyword: string, extraHeader
 }
 
 export async function deleteKeywordTrace(url: string, keyword: string, extraHeaders = {}): Promise<void> {
-  const headers = { 'content-type': 'application/json', ...extraHeaders };
+  const headers = { 'content-type': 'application/json', 'x-scope-orgid': 'default', ...extraHeaders };
   const body = JSON.stringify({ traceId: toKeywordTraceId(keyword) });
   expect((await fetch(`${url}/api/v1/deletions`, { method: 'POST', headers, body })).status).toBe(200);
 }

@@ -165,11 +165,12 @@ export class QuorateClient {
     method: 'POST' | 'DELETE',
     path: string,
     body?: object,
+    headers: Record<string, string> = {},
   ): Promise<{ status: number; json: unknown }> {
     const payload =
       body === undefined
-        ? {}
-        : { headers: { 'content-type': 'application/json' }, body: Buffer.from(JSON.stringify(body)) };
+        ? { headers }
+        : { headers: { ...headers, 'content-type': 'application/json' }, body: Buffer.from(JSON.stringify(body)) };
     const { status, body: responseBody } = await this.#http.send({ method, path, timeoutMs: 15_000, ...payload });
     return { status, json: JSON.parse(responseBody.toString('utf8')) };
   }

@@ -114,6 +114,7 @@ test('archive verification finds no faults', async () => {
 test('a node without tenants reads only the default tenant', async () => {
   await node.stopAndKeepData();
   node = await TestNode.start({ archive, policyConfirmations: ['tenants:1'] }, node.dataDir);
-  expect([await search('prod', ''), await search('prod', 'text:declined')]).toEqual([['old', 'shared'], []]);
-  expect([await lookUp('prod', 'shared'), await lookUp('prod', 'private')]).toEqual([['span-of-default'], 404]);
+  expect([await search('default', ''), await search('default', 'text:declined')]).toEqual([['old', 'shared'], []]);
+  expect([await lookUp('default', 'shared'), await lookUp('default', 'private')]).toEqual([['span-of-default'], 404]);
+  expect(await lookUp('prod', 'shared')).toBe(403);
 });

@@ -321,7 +321,7 @@ describe('backups', () => {
     expect(await place.findKeywords('keyword-doomed-in-log')).toHaveLength(1);
 
     await send(client, createTraceExport('new'));
-    await expectSuccess(['trace', 'delete', deriveTraceId('doomed-in-log'), '--url', url]);
+    await expectSuccess(['trace', 'delete', deriveTraceId('doomed-in-log'), '--tenant', 'default', '--url', url]);
     expect(await place.quorate('backup', '--url', url, '--to', place.location)).toMatchObject({ code: 0 });
     expect(await place.findKeywords('keyword-doomed-in-log', 'keyword-purged', 'keyword-new')).toEqual(['keyword-new']);
     expect(await place.quorate('backup', 'verify', place.location)).toMatchObject({ code: 0 });

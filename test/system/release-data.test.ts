@@ -18,6 +18,7 @@ import {
   fixtureRange,
   listFixtures,
   searchTraceIds,
+  toTenantHeaders,
 } from '../releases/fixture.ts';
 import { createTraceExport } from '../releases/recording.ts';
 import {
@@ -36,6 +37,8 @@ import { hangTimeoutMs } from '../support/timeouts.ts';
 // Commands time out if many nodes start at once.
 vi.setConfig({ maxConcurrency: 2 });
 
+/** The nodes of newer fixtures have tenants. */
+const inDefault = toTenantHeaders('default');
 const polling = { intervalMs: 200 };
 
 /** A release's main fixture is named after its version or commit, and after the release that upgraded it, if any. */
@@ -53,7 +56,7 @@ async function expectAnswers(url: string, manifest: FixtureManifest): Promise<vo
   );
   expect(await searchTraceIds(url, '')).toEqual(searchable.map(({ traceId }) => traceId).toSorted());
   const { series } = await eventually('complete statistics', async () => {
-    const services = await getJson<ApiResponse<'listServices'>>(`${url}/api/v1/services`, fixtureRange);
+    const services = await getJson<ApiResponse<'listServices'>>(`${url}/api/v1/services`, fixtureRange, inDefault);
     return services.summarisedFrom === null && services;
   });
   const callsByService = series.map(({ name, calls }) => [name, calls.reduce((sum, count) => sum + count, 0)]);
@@ -68,7 +71,9 @@ async function expectRulesInForce(client: QuorateClient, { traces, heldTraceIds 
     expect(await fetchSpans(client.url, traceId, 'default')).toEqual([]);
   }
   for (const traceId of heldTraceIds)
-    expect(await client.sendAdminRequest('POST', '/api/v1/deletions', { traceId })).toMatchObject({ status: 409 });
+    expect(await client.sendAdminRequest('POST', '/api/v1/deletions', { traceId }, inDefault)).toMatchObject({
+      status: 409,
+    });
 }
 
 /** Sends a trace that starts outside the range of the fixtures' searches, and looks it up. */
@@ -90,9 +95,11 @@ async function deleteTraces(
   const doomed = manifest.traces.filter(({ label }) => labels.includes(label));
   expect(doomed).toHaveLength(labels.length);
   for (const { traceId } of doomed)
-    expect(await client.sendAdminRequest('POST', '/api/v1/deletions', { traceId })).toMatchObject({ status: 200 });
+    expect(await client.sendAdminRequest('POST', '/api/v1/deletions', { traceId }, inDefault)).toMatchObject({
+      status: 200,
+    });
   const isPurged = async (): Promise<boolean> => {
-    const { deletions } = await getJson<{ deletions: Deletion[] }>(`${client.url}/api/v1/deletions`);
+    const { deletions } = await getJson<{ deletions: Deletion[] }>(`${client.url}/api/v1/deletions`, {}, inDefault);
     return deletions.every(
       ({ nodes, archive }) => nodes.every(({ state }) => state === 'clean') && (archive?.left ?? 0) === 0,
     );
@@ -120,7 +127,7 @@ async function expectOldProofs(fixture: DataFixture, url: string): Promise<void>
     expectSuccess(['proof', 'verify', proof, '--checkpoint', fixture.resolve('checkpoint')]);
   await verify(fixture.resolve('proof'));
   // The trace's file has been rewritten twice since the checkpoint.
-  const proof = await expectSuccess(['trace', 'prove', deriveTraceId('proven'), '--url', url]);
+  const proof = await expectSuccess(['trace', 'prove', deriveTraceId('proven'), '--tenant', 'default', '--url', url]);
   await verify(fixture.write('new-proof', proof));
 }
 

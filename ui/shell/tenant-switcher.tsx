@@ -1,6 +1,12 @@
 /** The tenant menu in the top bar, and the page for a link to a tenant that the user may not read. */
 import { useState } from 'preact/hooks';
-import { defaultTenant, formatTenantHeader, invalidTenantNameMessage, isTenantName } from '../../src/common/tenants.ts';
+import {
+  anyTenant,
+  defaultTenant,
+  formatTenantHeader,
+  invalidTenantNameMessage,
+  isTenantName,
+} from '../../src/common/tenants.ts';
 import { getTenant } from '../api.ts';
 import { EmptyState } from '../shared/layout.tsx';
 import { Menu, MenuItem } from '../shared/menu.tsx';
@@ -15,7 +21,7 @@ export function TenantSwitcher() {
   const { tenants, canSelectAny, selected } = tenantList.value;
   if (!canSelectAny && tenants.length < 2) return null;
   // Without a selection, a user with several tenants reads all of them.
-  const canReadAll = selected.length > 1;
+  const canReadAll = selected.length > 1 || selected[0] === anyTenant;
   const currentTenant = getTenant() ?? (canReadAll ? null : formatTenantHeader(selected));
   const typedName = typedText.trim();
   const names = [...new Set(canSelectAny ? [defaultTenant, ...tenants, currentTenant ?? defaultTenant] : tenants)];
@@ -68,7 +74,7 @@ export function findUnavailableTenant(): string | null {
   return tenant.split('|').every(isAvailable) ? null : tenant;
 }
 
-/** Replaces the view, because a node that ignores the selection would return the data of the default tenant. */
+/** Replaces the view, whose requests would all be rejected. */
 export const UnavailableTenant = ({ tenant }: { readonly tenant: string }) => (
   <EmptyState title="No access to this tenant">
     <p>

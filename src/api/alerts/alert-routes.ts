@@ -1,7 +1,7 @@
 /** `GET /api/v1/alerts` and `POST /api/v1/alerts/test`. Neither can change a rule. */
 import type { FastifyInstance } from 'fastify';
 import { badRequest, toError } from '../../common/errors.ts';
-import { defaultTenant, defaultTenants } from '../../common/tenants.ts';
+import { Visibility } from '../../query/visibility.ts';
 import { type AlertRule, getRuleKey, type RuleIdentity } from '../../service/alerts/alert-rule.ts';
 import type { ApiOptions } from '../api-options.ts';
 import type { Principal } from '../auth/authorizer.ts';
@@ -36,15 +36,10 @@ export async function alertRoutes(
   });
   serve(routes.testAlerts, async ({ body, query, nowMs, principal }, reply) => {
     void reply.header('quorate-node', store.id);
-    const { rules, implicitTenantRules, warnings = [] } = await parseRules(body, principal, ruleChecker);
+    const { rules, warnings = [] } = await parseRules(body, principal, ruleChecker);
     const listWarnings = (rule: AlertRule): string[] => [
       ...warnings,
-      ...(implicitTenantRules.has(rule) && rule.tenant !== defaultTenant
-        ? [
-            `The rule was tested in tenant ${rule.tenant}, but nodes evaluate a rule without \`tenant\` in ${defaultTenant}. Add \`tenant: ${rule.tenant}\`.`,
-          ]
-        : []),
-      ...ruleChecker.listWarnings(rule, { canReadTenant: (principal.tenants ?? defaultTenants).has(rule.tenant) }),
+      ...ruleChecker.listWarnings(rule, { canReadTenant: Visibility.forClient(principal).allowsTenant(rule.tenant) }),
     ];
     const request = {
       ...toRangeMs(resolveRange(query, nowMs)),
@@ -75,15 +70,17 @@ function addWarnings<Result extends RuleIdentity & { readonly warnings: readonly
 
 async function parseRules(
   content: string,
-  { tenants }: Principal,
+  principal: Principal,
   ruleChecker: ApiOptions['ruleChecker'],
 ): Promise<RulesFile> {
   // Loaded on demand, because the YAML parser would slow the start of every node.
-  const { parseRulesFile } = await import('./rules-file.ts');
-  const [implicitTenant] = tenants?.size === 1 ? tenants : [defaultTenant];
+  const { parseRulesFile, requireAlertTenants } = await import('./rules-file.ts');
+  const { tenants, hasSeveralTenants } = Visibility.forClient(principal);
+  const [implicitTenant] = tenants ?? [];
   try {
     const file = parseRulesFile(content, implicitTenant);
     for (const rule of file.rules) ruleChecker.assertEvaluable(rule);
+    if (hasSeveralTenants) requireAlertTenants(file, true);
     return file;
   } catch (error) {
     throw badRequest(toError(error).message);

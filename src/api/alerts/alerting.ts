@@ -5,6 +5,7 @@ import { getRuleKey, type AlertRule } from '../../service/alerts/alert-rule.ts';
 import type { AlertService } from '../../service/alerts/alert-service.ts';
 import { findRuleState, type RuleState } from '../../service/alerts/alert-state.ts';
 import type { DeliveryLoop } from '../outbound/delivery-loop.ts';
+import type { AuthSetup } from '../auth/auth-files.ts';
 import type { ServerMetrics } from '../metrics/server-metrics.ts';
 import type { OutboundClients } from '../outbound/outbound-client.ts';
 import { noPrices, type PriceList } from '../prices/prices.ts';
@@ -14,13 +15,14 @@ import type { DeliveryDeps } from './alert-delivery.ts';
 import { startWebhookDelivery } from './alert-webhook.ts';
 import { parseAlertmanagerTargets, startAlertmanagerDelivery } from './alertmanager.ts';
 import { createCellCheck } from './cell-check.ts';
-import { parseRulesFile } from './rules-file.ts';
+import { parseRulesFile, requireAlertTenants } from './rules-file.ts';
 import type { RuleChecker } from './warnings/rule-checker.ts';
 
 interface AlertingDeps extends Pick<DeliveryDeps, 'clock' | 'logger'> {
   readonly clients: OutboundClients;
   readonly metrics: ServerMetrics;
   readonly ruleChecker: RuleChecker;
+  readonly auth: Pick<AuthSetup, 'hasOtherTenants' | 'addTenantCheck'>;
 }
 
 export interface Alerting {
@@ -50,6 +52,7 @@ export async function openAlerting(rulesPath: string, config: NodeConfig, deps: 
   const getRuleSet = await watch('alert-rules', rulesPath, (content, warn) => {
     const ruleSet = parseRulesFile(content);
     for (const rule of ruleSet.rules) deps.ruleChecker.assertEvaluable(rule);
+    requireAlertTenants(ruleSet, deps.auth.hasOtherTenants());
     for (const warning of ruleSet.warnings ?? []) warn(warning);
     for (const rule of ruleSet.rules) {
       const warnings = deps.ruleChecker.listWarnings(rule);
@@ -57,6 +60,7 @@ export async function openAlerting(rulesPath: string, config: NodeConfig, deps: 
     }
     return ruleSet;
   });
+  deps.auth.addTenantCheck((hasOtherTenants) => requireAlertTenants(getRuleSet(), hasOtherTenants));
   const getTargets =
     alertmanager === null ? () => [] : await watch('alertmanager', alertmanager, parseAlertmanagerTargets);
   const getWebhook = alertWebhook === null ? null : await watch('alert-webhook', alertWebhook, parseSignedTarget);

@@ -21,6 +21,7 @@ import {
   type Threshold,
 } from '../../service/alerts/alert-rule.ts';
 import { needsMinCount } from '../../service/alerts/window-measurement.ts';
+import { requireRuleTenant } from '../auth/rule-tenants.ts';
 import { FieldError, Mapping, parseYamlFile } from '../yaml-file.ts';
 import { parseThreshold } from './parse-threshold.ts';
 
@@ -39,6 +40,15 @@ const maxMapBytes = 2_048;
 /** Rules without a tenant get `implicitTenant`. Throws an error whose message starts with the line number. */
 export const parseRulesFile = (content: string, implicitTenant = defaultTenant): RulesFile =>
   parseYamlFile(content, (value) => readRuleSet(value, implicitTenant));
+
+export function requireAlertTenants({ rules, implicitTenantRules }: RulesFile, hasOtherTenants: boolean): void {
+  for (const rule of rules)
+    requireRuleTenant(
+      `the alert rule ${rule.alert}`,
+      implicitTenantRules.has(rule) ? null : rule.tenant,
+      hasOtherTenants,
+    );
+}
 
 function readRuleSet(value: unknown, implicitTenant: string): RulesFile {
   const file = new Mapping(value, [], 'the file must have a `rules` key: use `rules: []` for no rules');

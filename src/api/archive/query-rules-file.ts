@@ -18,6 +18,8 @@ import { findKeepDays } from '../../store/log/keep-rules.ts';
 import { listRedactionWarnings } from '../alerts/warnings/redaction-warnings.ts';
 import { canMatchAll, listLiterals } from '../alerts/warnings/satisfiability.ts';
 import { rejectHashedComparisons } from '../query/hashed-comparisons.ts';
+import type { AuthSetup } from '../auth/auth-files.ts';
+import { requireRuleTenant } from '../auth/rule-tenants.ts';
 import { FieldError, Mapping, parseYamlFile } from '../yaml-file.ts';
 
 export interface QueryRulesConfig extends Pick<NodeConfig, 'redaction' | 'retention'> {
@@ -41,16 +43,32 @@ const allowedKinds: ReadonlySet<LeafCondition['kind']> = new Set([
 ]);
 
 /** Rejects with a one-line error. */
-export async function loadQueryRules(path: string, config: QueryRulesConfig): Promise<readonly QueryRule[]> {
+export async function loadQueryRules(
+  path: string,
+  config: QueryRulesConfig,
+  auth: Pick<AuthSetup, 'addTenantCheck'>,
+): Promise<readonly QueryRule[]> {
   try {
-    return parseQueryRules(decodeTextFile(await readFile(path)), config);
+    const namedTenants = new Map<string, string | null>();
+    const rules = parseQueryRules(decodeTextFile(await readFile(path)), config, namedTenants);
+    auth.addTenantCheck((hasOtherTenants) => {
+      for (const [name, tenant] of namedTenants) requireRuleTenant(`the archive rule ${name}`, tenant, hasOtherTenants);
+    });
+    return rules;
   } catch (error) {
     throw createInvalidFileError('archive-rules', path, error);
   }
 }
 
-/** Throws an error whose message starts with the line number. */
-export const parseQueryRules = (content: string, config: QueryRulesConfig): readonly QueryRule[] =>
+/**
+ * Throws an error whose message starts with the line number. Adds each rule's name to `namedTenants`, with its tenant as
+ * written, or null if it has none.
+ */
+export const parseQueryRules = (
+  content: string,
+  config: QueryRulesConfig,
+  namedTenants = new Map<string, string | null>(),
+): readonly QueryRule[] =>
   parseYamlFile(content, (value) => {
     const file = new Mapping(value, [], 'the file must have a `rules` key: use `rules: []` for no rules');
     file.requireKnownKeys(['rules']);
@@ -63,6 +81,7 @@ export const parseQueryRules = (content: string, config: QueryRulesConfig): read
       if (rules.some(({ name }) => name === rule.name))
         throw fields.createError('name', `another rule is already named ${rule.name}`);
       rules.push(rule);
+      namedTenants.set(rule.name, 'tenant' in fields.values ? rule.tenant : null);
       const problem = findExceededLimit(rules);
       if (problem !== null) throw new FieldError(fields.path, problem);
     }

@@ -7,6 +7,7 @@ import type { ServerOptions } from '../api-options.ts';
 import type { UserResolver } from './users.ts';
 import { FileAuthorizer, type FileAuthorizerOptions } from './file-authorizer.ts';
 import { anyTenant } from '../../common/tenants.ts';
+import { includesOtherTenants, type TenantCheck } from './rule-tenants.ts';
 import { TenantRegistry } from './tenant-registry.ts';
 
 export interface AuthOptions extends FileAuthorizerOptions, Pick<WatchedFileOptions, 'logger'> {
@@ -28,6 +29,10 @@ export interface AuthSetup {
   /** Returns the version of the `--auth` file in effect, or null if authentication is disabled. */
   readonly getAuthFile: () => AuthFile | null;
   readonly tenants: TenantRegistry;
+  /** Whether the server has tenants besides the default one. */
+  readonly hasOtherTenants: () => boolean;
+  /** Runs the check now, and on each later version of the `--auth` file, which is rejected if the check throws. */
+  readonly addTenantCheck: (check: TenantCheck) => void;
   readonly files: readonly WatchedFile[];
   /** Null if no identity provider is configured. */
   readonly userResolver: UserResolver | null;
@@ -47,8 +52,14 @@ export async function openAuth(
     });
   let currentFile: AuthFile | null = null;
   const getAuthFile = (): AuthFile | null => currentFile;
-  if (authPath === null)
-    return { authorizer: null, getAuthFile, tenants, files: [], userResolver: null, signInRoutes: undefined };
+  const hasOtherTenants = (): boolean => trustsTenantHeader || includesOtherTenants(currentFile?.tenants ?? new Set());
+  const tenantChecks: TenantCheck[] = [];
+  const addTenantCheck = (check: TenantCheck): void => {
+    check(hasOtherTenants());
+    tenantChecks.push(check);
+  };
+  const setup = { getAuthFile, tenants, hasOtherTenants, addTenantCheck };
+  if (authPath === null) return { ...setup, authorizer: null, files: [], userResolver: null, signInRoutes: undefined };
   // `WatchedFile.open` calls `load`, which creates the authorizer.
   let authorizer!: FileAuthorizer;
   // Few nodes use OIDC, so its libraries are loaded on demand.
@@ -61,6 +72,7 @@ export async function openAuth(
   const userResolver = signIn?.userResolver ?? null;
   const load = (content: string, warn: Warn): void => {
     const authFile = parseAuthFile(content, warn);
+    for (const check of tenantChecks) check(includesOtherTenants(authFile.tenants));
     if (signIn === null && authFile.userRules.length > 0) warn('"people" has no effect without --oidc');
     for (const [index, { issuer }] of authFile.userRules.entries())
       if (issuer !== null && signIn?.hasIssuer(issuer) === false)
@@ -72,5 +84,5 @@ export async function openAuth(
   };
   const file = await WatchedFile.open(authPath, { ...options, flag: 'auth', load });
   const files = signIn === null ? [file] : [file, signIn.file];
-  return { authorizer, getAuthFile, tenants, files, userResolver, signInRoutes: signIn?.createRoutes(authorizer) };
+  return { ...setup, authorizer, files, userResolver, signInRoutes: signIn?.createRoutes(authorizer) };
 }

@@ -23,6 +23,8 @@ import {
   type RequestMetadata,
 } from './authorizer.ts';
 
+const allTenants: ReadonlySet<string> = new Set([anyTenant]);
+
 /**
  * Returns the principal of one request on a server with tenants. `grants` are the client's entries in the `--auth`
  * file. A role applies only in the tenants of the entries that grant it. If no entry grants it, the client has the role
@@ -37,7 +39,7 @@ export function selectTenants(
   const tenantLists = grants.filter(({ roles }) => roles.has(role)).map(({ tenants }) => tenants);
   const grantedTenants =
     tenantLists.length === 0 ? defaultTenants : unionOf(tenantLists.map((list) => list ?? defaultTenants));
-  // Ignore the header if none of the client's entries lists tenants, because tools such as Grafana send it anyway.
+  // If none of the client's entries lists tenants, strict-tenants.ts decides whether the header may be ignored.
   // Entries of all roles count: a user who is reading one tenant could otherwise delete from the default tenant.
   const honorsHeader = grants.some(({ tenants }) => tenants !== undefined);
   const requestedTenants = honorsHeader ? parseTenantHeader(request) : null;
@@ -48,7 +50,9 @@ export function selectTenants(
         'forbidden',
         `${principal.name} does not have the ${role} role in tenant "${tenant}": check the X-Scope-OrgID header, or add the tenant to the client's entry in the --auth file`,
       );
-  const tenants = requestedTenants ?? (hasAnyTenant ? defaultTenants : grantedTenants);
+  // An export needs one tenant. So does an administrator, who selects none only in requests for the whole cluster.
+  const implicitTenants = role === 'read' ? allTenants : defaultTenants;
+  const tenants = requestedTenants ?? (hasAnyTenant ? implicitTenants : grantedTenants);
   const clusterGrants = grants.filter((grant) => grant.tenants?.has(anyTenant) ?? true);
   // An entry without `tenants` reads only the default tenant, so it covers the whole cluster only as an administrator.
   const isClusterAdmin =
@@ -57,18 +61,21 @@ export function selectTenants(
   const gatewayScope = role === 'admin' ? parseGatewayScope(request) : null;
   const isTenantOmitted =
     role === 'admin' && !isTenantBound && ((request.headers[tenantHeader] ?? '') === '' || gatewayScope !== null);
+  const mustSelectTenant = (isTenantOmitted && hasAnyTenant) || gatewayScope === 'any-tenant';
   const scopedPrincipal = {
     ...principal,
     tenants,
     grantedTenants,
     isTenantBound,
     ...(isTenantOmitted && { isTenantOmitted }),
+    ...(mustSelectTenant && { mustSelectTenant }),
     ...(gatewayScope !== null && { gatewayScope }),
   };
   if (role !== 'write') {
     // An entry for specific tenants must not lift the service restriction of an entry for the whole cluster.
     const readPrincipal = { ...scopedPrincipal, clusterServices: findServices(clusterGrants, 'read', defaultTenant) };
-    const [services = null, ...others] = Array.from(tenants, (tenant) => findServices(grants, 'read', tenant));
+    const coveredTenants = tenants.has(anyTenant) ? grantedTenants : tenants;
+    const [services = null, ...others] = Array.from(coveredTenants, (tenant) => findServices(grants, 'read', tenant));
     if (others.every((other) => isSameSet(other, services))) return { ...readPrincipal, services };
     if (request.readsNoSpans === true) return { ...readPrincipal, tenants: new Set(), services: new Set() };
     throw badRequest(
@@ -91,7 +98,7 @@ function parseGatewayScope({ headers }: RequestMetadata): NonNullable<Principal[
   return headers[strictTenantsHeader] === implicitTenantValue ? 'cluster' : null;
 }
 
-const allPermissions: Permissions = { roles: new Set(allRoles), services: null, tenants: new Set([anyTenant]) };
+const allPermissions: Permissions = { roles: new Set(allRoles), services: null, tenants: allTenants };
 
 /** The authorizer of a server with `--tenant-header`. */
 export const tenantHeaderAuthorizer: Authorizer = {
@@ -114,6 +121,7 @@ export function parseTenantHeader({ headers }: RequestMetadata): ReadonlySet<str
   // Node.js joins repeated headers with commas, which no name contains.
   const value = String(headers[tenantHeader] ?? '').trim();
   if (value === '') return null;
+  if (value === anyTenant) return allTenants;
   const names = new Set(value.split('|').map((name) => name.trim()));
   if (![...names].every(isTenantName))
     throw new QuorateError(

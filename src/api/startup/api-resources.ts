@@ -3,6 +3,7 @@
  * configured files. They are opened first, so that an error in one of them fails startup before the node joins its
  * cluster.
  */
+import { anyTenant } from '../../common/tenants.ts';
 import type { ServerOptions } from '../api-options.ts';
 import type { Alerting } from '../alerts/alerting.ts';
 import { RuleChecker } from '../alerts/warnings/rule-checker.ts';
@@ -13,6 +14,7 @@ import { openOutboundClients, type OutboundClients } from '../outbound/outbound-
 import { type PriceList, FilePriceList } from '../prices/prices.ts';
 import { AuditLog } from '../auth/audit.ts';
 import { type AuthSetup, openAuth } from '../auth/auth-files.ts';
+import { requireRuleTenant } from '../auth/rule-tenants.ts';
 import type { NodeConfig } from '../../config/node-config.ts';
 import type { Logger } from '../../common/logger.ts';
 import { openCertificates } from '../auth/node-certificates.ts';
@@ -62,14 +64,18 @@ export async function openApiResources(config: NodeConfig, clock: Clock, logger:
       ? null
       : await (
           await import('../alerts/alerting.ts')
-        ).openAlerting(config.alertRules, config, { ...deps, clients, ruleChecker });
+        ).openAlerting(config.alertRules, config, { ...deps, auth, clients, ruleChecker });
   const { archive } = config;
+  auth.addTenantCheck((hasOtherTenants) => {
+    for (const { service, tenant = anyTenant } of archive?.keep ?? [])
+      requireRuleTenant(`the --archive-keep rule for ${service}`, tenant, hasOtherTenants);
+  });
   const archiveRules =
     archive?.rulesFile === undefined
       ? []
       : await (
           await import('../archive/query-rules-file.ts')
-        ).loadQueryRules(archive.rulesFile, { ...config, archive });
+        ).loadQueryRules(archive.rulesFile, { ...config, archive }, auth);
   return {
     metrics,
     archiveRules,

@@ -6,7 +6,7 @@ import type { FastifyInstance } from 'fastify';
 import type { TeamChart, TeamSettings } from '../../common/api-types.ts';
 import { isLogUrlTemplate, logPlaceholders } from '../../common/log-link.ts';
 import { findNearestName } from '../../common/nearest-name.ts';
-import { defaultTenants, invalidTenantNameMessage, isTenantName } from '../../common/tenants.ts';
+import { anyTenant, defaultTenants, invalidTenantNameMessage, isTenantName } from '../../common/tenants.ts';
 import { expectList, expectObject, parseJsonFile, type WarnAtPath } from '../../config/json-file.ts';
 import { ConfigError, type Warn } from '../../config/settings.ts';
 import type { Clock } from '../../platform/clock.ts';
@@ -61,11 +61,14 @@ function decodeFile(value: unknown, warn: WarnAtPath): TeamSettingsLookup {
     sectionsByTenant.set(name, decodeSection(section, `${path}.`, warn));
   }
   return (tenants) => {
-    const sections = [...tenants].flatMap((tenant) => sectionsByTenant.get(tenant) ?? []);
+    const coversAll = tenants.has(anyTenant);
+    const sections = [...(coversAll ? sectionsByTenant.keys() : tenants)].flatMap(
+      (tenant) => sectionsByTenant.get(tenant) ?? [],
+    );
     const charts = [common, ...sections].flatMap((section) => section.charts ?? []);
     return {
       // With several tenants, one tenant's log server would receive the trace IDs of the others.
-      logUrlTemplate: (tenants.size === 1 ? sections[0]?.logUrlTemplate : null) ?? common.logUrlTemplate,
+      logUrlTemplate: (tenants.size === 1 && !coversAll ? sections[0]?.logUrlTemplate : null) ?? common.logUrlTemplate,
       searches: [common, ...sections].flatMap(({ searches }) => searches),
       ...(charts.length > 0 && { charts }),
     };

@@ -82,16 +82,17 @@ const securitySchemes = {
 };
 
 const clusterScopeNote = ' It covers all tenants, so clients that are restricted to specific tenants are rejected.';
-const ignoredTenantNote = 'Ignored on a cluster without tenants, and for clients whose entry has no `tenants`.';
+const defaultTenantNote =
+  'Only `default` is available on a cluster without tenants, and to clients whose entry has no `tenants`.';
 const tenantHeaderParameter = { name: 'X-Scope-OrgID', in: 'header', required: false, schema: { type: 'string' } };
 const tenantParameters = {
   Tenant: {
     ...tenantHeaderParameter,
-    description: `The tenant to act on. Required if the client has several. ${ignoredTenantNote}`,
+    description: `The tenant to act on. Required if the client has several, or \`*\`. ${defaultTenantNote}`,
   },
   Tenants: {
     ...tenantHeaderParameter,
-    description: `The tenants to read, up to ${maxTenants}, separated by \`|\`. The default is all tenants of the client, or \`default\` for a client with \`*\`. ${ignoredTenantNote}`,
+    description: `The tenants to read, up to ${maxTenants}, separated by \`|\`. The default is all tenants of the client. ${defaultTenantNote}`,
   },
 };
 

@@ -17,7 +17,6 @@ let readCredentials = (): NodeCredentials => ({ token: null, ca: null, certifica
 let readTenants = (): readonly string[] | null => null;
 let cachedCredentials: Promise<NodeCredentials> | null = null;
 let tlsAgent: { readonly tls: Omit<NodeCredentials, 'token'>; readonly agent: Dispatcher } | null = null;
-let strictHeaders: Readonly<Record<string, string>> = {};
 /** The URLs that the user specified. */
 let nodeUrls: readonly string[] = [];
 const sessionWithheldUrls = new Set<string>();
@@ -65,17 +64,13 @@ export const getSelectedTenants = (): readonly string[] | null => readTenants();
 export async function getAuthHeaders(url: string): Promise<Readonly<Record<string, string>>> {
   const { token } = await (cachedCredentials ??= configureTls(readCredentials()));
   const tenants = getSelectedTenants();
-  const tenantHeaders = tenants === null ? {} : { [tenantHeader]: formatTenantHeader(tenants), ...strictHeaders };
+  const tenantHeaders =
+    tenants === null ? {} : { [tenantHeader]: formatTenantHeader(tenants), [strictTenantsHeader]: '1' };
   const findClusterSession = (): Session | null => nodeUrls.map(findSession).find((found) => found !== null) ?? null;
   const bearerToken = token ?? (findSession(url) ?? (isSecureTransport(url) ? findClusterSession() : null))?.session;
   if (bearerToken !== undefined) return { ...tenantHeaders, authorization: `Bearer ${bearerToken}` };
   if (findClusterSession() !== null) sessionWithheldUrls.add(url);
   return tenantHeaders;
-}
-
-/** Makes the server reject all later requests if it would ignore `--tenant`. */
-export function enableStrictTenants(): void {
-  strictHeaders = { [strictTenantsHeader]: '1' };
 }
 
 /** Whether the user is signed in, but the session was not sent to `url`. */

@@ -1,44 +1,23 @@
-/** Detects that `--tenant` has no effect, so that a command does not silently act on other tenants. */
-import { defaultTenant, formatTenantHeader, type TenantList } from '../../common/tenants.ts';
-import { CommandError } from '../command.ts';
-import { enableStrictTenants, getSelectedTenants } from './credentials.ts';
+/** The tenants that a command acts on. The server rejects a `--tenant` that it cannot honor. */
+import { anyTenant, defaultTenant, type TenantList } from '../../common/tenants.ts';
+import { ConfigError } from '../../config/settings.ts';
+import { getSelectedTenants } from './credentials.ts';
 import { fetchJson, hasErrorCode } from './fetch-json.ts';
 
-/**
- * Throws CommandError if the server ignores `--tenant`, because the command would then change the default tenant. The
- * check requires the `read` role. Without that role, this function adds Quorate-Strict-Tenants to all later requests,
- * so that the server rejects them instead.
- */
-export async function assertServerHonorsTenant(url: string): Promise<void> {
-  const tenants = getSelectedTenants();
-  if (tenants === null || tenants.every((tenant) => tenant === defaultTenant)) return;
-  const selected = await fetchSelectedTenants(url);
-  if (selected === null) enableStrictTenants();
-  else if (selected.length === 0)
-    throw new CommandError(
-      `this client has different service restrictions in the tenants ${formatTenantHeader(tenants)}: pass a single tenant to --tenant, and run the command once for each`,
-    );
-  else if (new Set(selected).symmetricDifference(new Set(tenants)).size > 0)
-    throw new CommandError(
-      `the server at ${url} ignores --tenant ${formatTenantHeader(tenants)} for this client, and would use the tenant "${defaultTenant}": add "tenants" to the client's entry in the --auth file, or omit --tenant`,
-    );
-}
-
-/**
- * Returns the tenants that the server selects for this client's reads, or null if the client lacks the `read` role. The
- * list is empty if the client's service restrictions differ between those tenants.
- */
-export async function fetchSelectedTenants(url: string): Promise<readonly string[] | null> {
+/** Returns the tenant that receives this client's exports, or null if it lacks the `read` role or has several tenants. */
+export async function fetchExportTenant(url: string): Promise<string | null> {
   try {
-    return ((await fetchJson(url, '/api/v1/tenants')) as TenantList).selected;
+    const [tenant = null, ...others] = ((await fetchJson(url, '/api/v1/tenants')) as TenantList).selected;
+    if (tenant === anyTenant) return defaultTenant;
+    return others.length === 0 ? tenant : null;
   } catch (error) {
     if (hasErrorCode(error, 'forbidden', 'unauthenticated')) return null;
     throw error;
   }
 }
 
-/** `outputName` is what the command writes, such as `backup`. */
-export function warnIfTenantIsSelected(outputName: string): void {
+/** `outputName` is what the command writes, such as `backup`. Throws ConfigError. */
+export function rejectTenantSelection(outputName: string): void {
   if (getSelectedTenants() !== null)
-    process.stderr.write(`Warning: --tenant has no effect: the ${outputName} contains the spans of all tenants.\n`);
+    throw new ConfigError(`the ${outputName} contains the spans of all tenants: omit --tenant (QUORATE_TENANT)`);
 }

@@ -1,7 +1,7 @@
 /** Adapters that search and read the traces of a running Jaeger, Tempo, Zipkin or Quorate. */
 import { z } from 'zod';
 import { parseGapFields, parseGapHeaders } from '../../common/gap-encoding.ts';
-import { defaultTenant } from '../../common/tenants.ts';
+import { anyTenant, defaultTenant } from '../../common/tenants.ts';
 import { checkServerVersion } from '../client/server-version.ts';
 import { CommandError } from '../command.ts';
 import { placeholderKey } from '../../otlp/logs/placeholder.ts';
@@ -138,7 +138,7 @@ async function probeQuorate(client: SourceClient, onGap: GapListener): Promise<S
 async function findQuorateTenant(client: SourceClient): Promise<string | undefined> {
   const { tenants, canSelectAny, selected } = (await client.fetchList('/api/v1/tenants', tenantListSchema)).value;
   const [tenant, secondTenant] = selected;
-  if (tenant === undefined || secondTenant !== undefined)
+  if (tenant === undefined || tenant === anyTenant || secondTenant !== undefined)
     throw new CommandError(
       `the import would merge several tenants of ${client.url}: select one with X-Scope-OrgID in --from-headers, and run the command once for each`,
     );

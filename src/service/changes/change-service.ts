@@ -175,7 +175,7 @@ export class ChangeService {
     const { end } = analyzedRange;
     // Only a client that selects several tenants needs a tenant condition in its queries. The unrestricted result has
     // none, because it is published as events, which go to the clients of single tenants.
-    const includesTenant = (clientVisibility.tenants?.size ?? 1) > 1;
+    const includesTenant = clientVisibility.hasSeveralTenants;
     const suspicions: Suspicions[] = [];
     for (const tenant of table.listTenants(clientVisibility)) {
       const visibility = clientVisibility.narrowToTenant(tenant);

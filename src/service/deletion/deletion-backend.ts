@@ -16,9 +16,11 @@ export interface DeletionClient extends ReadAccess {
   readonly grantedTenants?: ReadonlySet<string>;
   /** Set if an administrator of the whole cluster selected no tenant, and was therefore given the default one. */
   readonly isTenantOmitted?: true;
+  /** Set if the client could have selected any tenant, so that the default one is not implied. */
+  readonly mustSelectTenant?: true;
   /**
    * What a gateway grants to an administrator who selected no tenant: listing all tenants (`cluster`), or deleting in
-   * them too. It is unverified, so it can add gaps, but never grants access.
+   * them too. It is unverified, so it can add gaps and rejections, but never grants access.
    */
   readonly gatewayScope?: 'cluster' | 'any-tenant';
   /** Set for an administrator of the whole cluster. */

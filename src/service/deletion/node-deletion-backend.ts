@@ -31,13 +31,13 @@ import {
 import { findAbsentSourceGaps, rejectTypeMismatches } from './condition-checks.ts';
 import { applyLogSources, findLogSourceGaps } from './log-sources.ts';
 import { DeletionSearchPlan } from './search-plan.ts';
-import { requireOneTenant, anyTenant, defaultTenant } from '../../common/tenants.ts';
+import { requireOneTenant, defaultTenant } from '../../common/tenants.ts';
 import { describeBackups } from '../known-backups.ts';
 import type { TraceService } from '../trace-store.ts';
 import type { ClusterAdmin } from '../../replication/cluster-admin.ts';
 import type { Archive } from '../../archive/archive.ts';
 import type { RedactionRules } from '../../otlp/redaction/redaction-rules.ts';
-import { createUnknownTenantGap, findOmittedTenantGaps, findStoredTenants, hiddenTenantsGap } from './tenant-scope.ts';
+import { createUnknownTenantGap, findStoredTenants, hiddenTenantsGap } from './tenant-scope.ts';
 import type { StampRules } from '../../otlp/redaction/redaction-stamp.ts';
 import { describeRedaction } from '../../otlp/redaction/recorded-redaction.ts';
 import { reportUnknownTraces } from './unknown-traces.ts';
@@ -114,15 +114,7 @@ export function createNodeDeletionBackend(options: Options): DeletionBackend {
       hashKey: redaction !== null && rules.keyFingerprint === keyFingerprint ? redaction.hashKey : null,
     }));
   };
-  const findScopeGaps = async (
-    criteria: DeletionCriteria,
-    client: DeletionClient,
-    signal: AbortSignal,
-  ): Promise<DeletionGap[]> => {
-    const expectsAllTenants = client.gatewayScope === 'any-tenant';
-    if (expectsAllTenants && client.isTenantOmitted !== true) return [hiddenTenantsGap];
-    if (client.isTenantOmitted === true && (expectsAllTenants || client.grantedTenants?.has(anyTenant) === true))
-      return findOmittedTenantGaps(getClusterSearches(), criteria, signal);
+  const findScopeGaps = async (client: DeletionClient, signal: AbortSignal): Promise<DeletionGap[]> => {
     const tenant = requireOneTenant(client);
     if (tenant === defaultTenant || listTenantDeletions(client).some(({ spans }) => spans > 0)) return [];
     try {
@@ -150,7 +142,7 @@ export function createNodeDeletionBackend(options: Options): DeletionBackend {
         ...(hasRecords ? await findLogSourceGaps(searches, plan.query.traces, criteria, signal) : []),
         ...(await probeForeignHashes(plan, time, searches)),
         ...(await findJsonStringGaps(searches, { query, time }, signal)),
-        ...(await findScopeGaps({ query, time }, client, signal)),
+        ...(await findScopeGaps(client, signal)),
         ...barrierGaps,
         ...findArchiveGaps(archive.status),
       ];

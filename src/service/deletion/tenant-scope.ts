@@ -6,44 +6,37 @@ import type { DeletionGap } from '../../common/api-types.ts';
 import { type Gap, mergeGaps } from '../../common/gaps.ts';
 import { defaultTenant } from '../../common/tenants.ts';
 import { readTenant } from '../../otlp/provenance.ts';
-import { getPrimarySpanCondition } from '../../query/language/query-rewrites.ts';
 import type { SpanCondition } from '../../query/language/query.ts';
 import { includePlaceholderSpans } from '../../query/language/record-condition.ts';
-import { splitByTraceIds } from '../../query/language/trace-id-conditions.ts';
-import { allTime, type TimeRangeNs } from '../../query/time/time-range.ts';
+import { allTime } from '../../query/time/time-range.ts';
 import { createGap } from './gaps.ts';
-import { type DeletionCriteria, type DeletionSearchService, readSearchPages } from './traces-to-delete.ts';
+import { type DeletionSearchService, readSearchPages } from './traces-to-delete.ts';
 
 interface TenantSearch {
-  readonly time?: TimeRangeNs;
-  /** Only the spans that meet all of these count. */
-  readonly conditions?: readonly SpanCondition[];
-  readonly excluded?: readonly string[];
   /** The search ends once it has found this many tenants. */
   readonly limit?: number;
 }
 
 /** Each round restarts the search, so it examines enough traces to find several tenants. */
 const tracesPerRound = 50;
-const maxNamedTenants = 10;
 
 /** Returns the tenants that have spans or log records which `searches` can see, in alphabetical order. */
 export async function findStoredTenants(
   searches: DeletionSearchService,
-  { time = allTime, conditions = [], excluded = [], limit = Infinity }: TenantSearch,
+  { limit = Infinity }: TenantSearch,
   signal: AbortSignal,
 ): Promise<{ readonly tenants: readonly string[]; readonly gaps: readonly Gap[] }> {
-  const known = new Set(excluded);
+  const known = new Set<string>();
   let gaps: readonly Gap[] = [];
-  for (let previousSize = -1; known.size > previousSize && known.size - excluded.length < limit;) {
+  for (let previousSize = -1; known.size > previousSize && known.size < limit;) {
     previousSize = known.size;
     const isNew: SpanCondition = {
       kind: 'not',
       operands: { kind: 'tenant-set', tenants: new Set(known) },
       isGuard: true,
     };
-    const traces = includePlaceholderSpans({ kind: 'some', spans: { kind: 'and', operands: [...conditions, isNew] } });
-    for await (const { end } of readSearchPages(searches, { query: { traces, lastMs: null }, time }, signal, {
+    const traces = includePlaceholderSpans({ kind: 'some', spans: isNew });
+    for await (const { end } of readSearchPages(searches, { query: { traces, lastMs: null }, time: allTime }, signal, {
       limit: Math.min(tracesPerRound, limit),
       *visit(_, spans) {
         for (const scope of new Set(spans.map((span) => span.scope))) known.add(readTenant(scope));
@@ -54,28 +47,7 @@ export async function findStoredTenants(
       if (known.size > previousSize) break;
     }
   }
-  return { tenants: [...known].slice(excluded.length).toSorted(), gaps };
-}
-
-/**
- * Reports the tenants other than the default one that have data in the deletion's time range or, if the deletion names
- * its traces, in those traces. `searches` must cover all tenants.
- */
-export async function findOmittedTenantGaps(
-  searches: DeletionSearchService,
-  { query, time }: DeletionCriteria,
-  signal: AbortSignal,
-): Promise<DeletionGap[]> {
-  const { ids, residual } = splitByTraceIds(getPrimarySpanCondition(query.traces));
-  const conditions: SpanCondition[] =
-    residual === null ? [{ kind: 'or', operands: ids.map((id) => ({ kind: 'trace-id', id })) }] : [];
-  const search = { time, conditions, excluded: [defaultTenant], limit: maxNamedTenants + 1 };
-  const { tenants } = await findStoredTenants(searches, search, signal);
-  if (tenants.length === 0) return [];
-  const names = tenants.slice(0, maxNamedTenants);
-  const list = `${names.join(', ')}${tenants.length > names.length ? ' and more' : ''}`;
-  const message = `No tenant was selected, so only "${defaultTenant}" was searched, but other tenants have data too: ${list}. Use --all-tenants, or select one with --tenant or the X-Scope-OrgID header.`;
-  return [createGap('other-tenants', names, message)];
+  return { tenants: [...known].toSorted(), gaps };
 }
 
 /** Reported whether or not other tenants have data, because the client is not allowed to know that. */

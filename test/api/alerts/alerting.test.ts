@@ -253,7 +253,9 @@ test('listings and tests warn about each required name that no span of the tenan
     Branch: 'service:payment or service:legder',
     Operation: '{service:payment} {operation:bok}',
   };
-  const rules = JSON.stringify({ rules: Object.entries(queries).map(([alert, query]) => ({ alert, query })) });
+  const rules = JSON.stringify({
+    rules: Object.entries(queries).map(([alert, query]) => ({ alert, query, tenant: 'default' })),
+  });
   const { url } = await startNode({ alertRules: writeTestFile(rules), trustsTenantHeader: true });
   const fields = { startNs: toNs(Date.now() - 1_000), endNs: toNs(Date.now()) };
   await sendSpans(url, [
@@ -272,7 +274,7 @@ test('listings and tests warn about each required name that no span of the tenan
 test("a receiver's response is hidden from a client that cannot list all rules", async () => {
   const receiver = await startReceiver();
   Object.assign(receiver, { status: 500, text: 'invalid label' });
-  const [alertRules, alertmanager] = [writeTestFile(paymentRules), writeTestFile(receiver.url)];
+  const [alertRules, alertmanager] = [writeTestFile(`${paymentRules}    tenant: default`), writeTestFile(receiver.url)];
   const { url } = await startNode({ alertRules, alertmanager, trustsTenantHeader: true });
   const error = 'the server returned 500: invalid label';
   for (const [tenant, expected] of Object.entries({ default: error, other: 'the server returned 500' }))

@@ -143,7 +143,6 @@ const hashing = { 'redact-hash': 'user.id,cents', 'redact-key-file': 'key' };
 const prompts = { 'redact-prompts': true };
 
 test.for([
-  [{}, { ...count, tenant: 'prod' }, 'no tenants'],
   [{ 'tenant-header': true }, { ...count, tenant: 'prod' }, null],
   [{ retention: '1h' }, { ...count, window: '1h' }, 'never complete'],
   [{ retention: '1h' }, { ...count, window: '30m' }, null],
@@ -229,7 +228,9 @@ test('a node logs warnings, and its routes follow the --auth file without reveal
     createTokenEntry('other', ['read', 'write'], { tenants: ['secret'] }),
   ];
   const auth = writeAuthFile(writeTestFile(''), { tokens: createTokens(['read']) });
-  const alertRules = writeTestFile(formatRules(missingLedger, { ...missingLedger, tenant: 'production' }));
+  const alertRules = writeTestFile(
+    formatRules(...['default', 'production'].map((tenant) => ({ ...missingLedger, tenant }))),
+  );
   const node = await TestNode.start({ auth, alertRules }, undefined, logger);
   onTestFinished(() => node.stop());
   expect(logged).toContainEqual(expect.stringMatching(/default\/A.*no client/));
@@ -247,8 +248,6 @@ test('a node logs warnings, and its routes follow the --auth file without reveal
     });
     return ((await response.json()) as AlertTestResponse).rules[0]?.warnings.join(' ');
   };
-  expect(await backtest({})).toContain('Add `tenant: production`');
-  expect(await backtest({ tenant: 'production' })).not.toContain('Add `tenant');
   expect((await backtest({ tenant: 'secret' }))?.replaceAll('secret', 'absent')).toBe(
     await backtest({ tenant: 'absent' }),
   );

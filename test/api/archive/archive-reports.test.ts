@@ -71,7 +71,9 @@ async function moveToArchive(index: number): Promise<void> {
 }
 
 const request = (path: string, query: string, headers = {}): Promise<Response> =>
-  fetch(`${node.url}/api/v1/${path}?${query}&${String(new URLSearchParams(range))}`, { headers });
+  fetch(`${node.url}/api/v1/${path}?${query}&${String(new URLSearchParams(range))}`, {
+    headers: { 'x-scope-orgid': 'default', ...headers },
+  });
 
 async function readRows(path: string, query: string, headers = {}): Promise<string[]> {
   const response = await request(path, query, headers);
@@ -134,7 +136,7 @@ test.each(['q=!{service:ledger}', 'q={service:payment} {service:shop}', 'by=root
 
 test('the CLI prints the estimate before the result', async () => {
   const args = ['service:payment', '--measure', 'sum(amount)', '--from', range.from, '--to', range.to];
-  const result = await runCli(['trace', 'aggregate', ...args, '--archive', '--url', node.url]);
+  const result = await runCli(['trace', 'aggregate', ...args, '--tenant', 'default', '--archive', '--url', node.url]);
   expect(result).toMatchObject({ code: 0, stdout: expect.stringContaining('28.7') as string });
   expect(result.stderr).toMatch(/^Searching .*archive/);
 });

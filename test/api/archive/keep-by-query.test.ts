@@ -53,7 +53,7 @@ beforeAll(async () => {
     timeNs: toNs(startMs),
     values: n % 2 === 0 ? { 'payment.id': trace } : {},
   }));
-  writeFileSync(rulesFile, JSON.stringify({ rules }));
+  writeFileSync(rulesFile, JSON.stringify({ rules: rules.map((rule) => ({ tenant: 'default', ...rule })) }));
   const archive = { location, rulesFile, everyMs: 1_000, keep: [{ service: '*', days: 8 }], duckdb: null };
   node = await TestNode.start({ archive, trustsTenantHeader: true, archiveMarginMs: 500 });
   await sendLogs(node.url, records);
@@ -83,7 +83,9 @@ async function readDaysByTrace(tenant: string): Promise<Map<string, number>> {
 
 async function search(q: string): Promise<string[]> {
   const parameters = { q, limit: '1000', from: new Date(startMs - 1).toISOString() };
-  const { traces } = await getJson<{ traces: { traceId: string }[] }>(`${node.url}/api/v1/traces`, parameters);
+  const { traces } = await getJson<{ traces: { traceId: string }[] }>(`${node.url}/api/v1/traces`, parameters, {
+    'x-scope-orgid': 'default',
+  });
   return traces.map(({ traceId }) => traceId);
 }
 

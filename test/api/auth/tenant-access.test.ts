@@ -70,6 +70,8 @@ describe('a user who matches several rules', () => {
     ['prod-reader+staging-owner', 'admin', 'prod', 'forbidden'],
     ['prod-reader+staging-owner', 'admin', 'staging|prod', 'forbidden'],
     ['prod-reader+staging-owner', 'read', 'default', 'forbidden'],
+    ['auditor+staging-owner', 'read', '', '*'],
+    ['any-cart+staging-owner', 'read', '', 'bad-request'],
     ['auditor+staging-owner', 'read', 'prod', 'prod'],
     ['auditor+staging-owner', 'write', 'prod', 'forbidden'],
     ['auditor+staging-owner', 'admin', 'prod', 'forbidden'],

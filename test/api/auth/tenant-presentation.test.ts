@@ -64,11 +64,11 @@ afterAll(() => node.stop());
 describe('GET /api/v1/tenants', () => {
   // Each case has a client, its X-Scope-OrgID header, and the expected response.
   const cases = [
-    ['legacy', 'prod', { tenants: ['default'], canSelectAny: false, selected: ['default'] }],
+    ['legacy', 'default', { tenants: ['default'], canSelectAny: false, selected: ['default'] }],
     ['shop', undefined, { tenants: ['prod'], canSelectAny: false, selected: ['prod'] }],
     ['both', undefined, { tenants: ['prod', 'staging'], canSelectAny: false, selected: ['prod', 'staging'] }],
     ['both', 'staging', { tenants: ['prod', 'staging'], canSelectAny: false, selected: ['staging'] }],
-    ['proxy', undefined, { tenants: [], canSelectAny: true, selected: ['default'] }],
+    ['proxy', undefined, { tenants: [], canSelectAny: true, selected: ['*'] }],
     ['proxy', 'new', { tenants: [], canSelectAny: true, selected: ['new'] }],
   ] as const;
 

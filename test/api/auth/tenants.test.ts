@@ -29,7 +29,7 @@ const createSpan = (trace: string, service: string, attributes = {}): JsonSpan =
 });
 const roles = ['read', 'write', 'admin'];
 const tokens = [
-  // A token that lists no tenants belongs to the default tenant, whichever header it sends.
+  // A token that lists no tenants belongs to the default tenant, whichever header its exports have.
   createTokenEntry('legacy', roles),
   createTokenEntry('legacy-reader', ['read']),
   createTokenEntry('global-reader', ['read'], { tenants: ['*'] }),
@@ -86,14 +86,14 @@ test.each([
 describe('tenant selection', () => {
   test.each([
     ['legacy', undefined, ['old']],
-    ['legacy', 'prod', ['old']],
-    ['legacy', 'not a name', ['old']],
+    ['legacy', 'default', ['old']],
     ['prod', undefined, ['pay']],
     ['prod', 'prod', ['pay']],
     ['both', 'staging', ['test']],
     ['both', 'prod|staging', ['pay', 'test']],
     ['both', undefined, ['pay', 'test']],
-    ['proxy', undefined, ['old']],
+    ['proxy', undefined, ['old', 'pay', 'test']],
+    ['proxy', '*', ['old', 'pay', 'test']],
     ['proxy', 'default|staging', ['old', 'test']],
     ['proxy', 'unused', []],
   ])('%s with the header %s sees the services %j', async (client, header, services) => {
@@ -105,7 +105,7 @@ describe('tenant selection', () => {
     ['prod', 'default'],
     ['prod', 'prod|staging'],
     ['prod', '*'],
-    ['proxy', '*'],
+    ['proxy', '*|prod'],
     ['proxy', '../x'],
     ['both', 'prod,staging'],
   ])('%s may not select %s', async (client, header) => {
@@ -144,19 +144,28 @@ describe('tenant selection', () => {
     expect(response.status).toBe(status);
   });
 
-  test.each([
-    [true, ['pay'], []],
-    [false, ['pay'], ['pay']],
-  ])(
-    'without --auth and with --tenant-header=%s, prod sees %j and default sees %j',
-    async (trustsTenantHeader, inTenant, inDefault) => {
-      const openNode = await TestNode.start({ trustsTenantHeader });
-      onTestFinished(() => openNode.stop());
-      await sendSpans(openNode.url, [createSpan('open', 'pay')], { 'X-Scope-OrgID': 'prod' });
-      expect(await listServices({ 'X-Scope-OrgID': 'prod' }, openNode)).toEqual(inTenant);
-      expect(await listServices({}, openNode)).toEqual(inDefault);
-    },
-  );
+  test.each(['prod', '*', 'not a name'])('an entry without tenants cannot read %s', async (header) => {
+    expect((await fetch(`${node.url}/api/v1/traces`, { headers: asClient('legacy', header) })).status).toBe(403);
+  });
+
+  test('a node without tenants stores an export for a tenant, but neither reads nor deletes for one', async () => {
+    const openNode = await TestNode.start();
+    onTestFinished(() => openNode.stop());
+    await sendSpans(openNode.url, [createSpan('open', 'pay')], { 'x-scope-orgid': 'team-a' });
+    const headers = { 'x-scope-orgid': 'team-b', 'content-type': 'application/json' };
+    for (const [path, body] of [
+      ['/api/v1/traces', null],
+      ['/tempo/api/search', null],
+      ['/mcp', {}],
+      ['/api/v1/deletions', { where: 'service:pay', confirm: 1 }],
+      ['/api/v1/cluster/holds', { traceId: deriveTraceId('open'), ticket: 'case 12' }],
+    ] as const) {
+      const request = { headers, ...(body && { method: 'POST', body: JSON.stringify(body) }) };
+      expect((await fetch(openNode.url + path, request)).status, path).toBe(403);
+    }
+    for (const tenant of ['', 'default', '*'])
+      expect(await listServices({ 'x-scope-orgid': tenant }, openNode)).toEqual(['pay']);
+  });
 });
 
 describe('provenance', () => {

@@ -71,10 +71,6 @@ describe.each(['a node', 'a gateway', 'a gateway with --auth', 'a gateway with c
   };
 
   test.each([
-    ['any', null, 'user=ada', 'default', ['other-tenants logs shop']],
-    ['any', null, `trace:${deriveTraceId('shop')}`, 'default', ['other-tenants shop']],
-    ['any', null, `trace:${deriveTraceId('logs')}`, 'default', ['other-tenants logs']],
-    ['any', null, `trace:${deriveTraceId('default')}`, 'default', []],
     ['any', 'default', 'user=ada', 'default', []],
     ['any', 'logs', 'user=bob', 'logs', []],
     ['any', 'shpo', 'user=ada', 'shpo', ['unknown-tenant shpo']],
@@ -88,7 +84,37 @@ describe.each(['a node', 'a gateway', 'a gateway with --auth', 'a gateway with c
       expect(
         gaps.filter(({ reason }) => reason !== 'backups').map(({ reason, names }) => [reason, ...names].join(' ')),
       ).toEqual(expected);
-      expect(complete).toBe(!expected.join().startsWith('other'));
+      expect(complete).toBe(true);
+    },
+  );
+
+  test.each([
+    ['deletions/found', { where: 'user=ada' }],
+    ['deletions', { traceId: deriveTraceId('default') }],
+    ['cluster/holds', { traceId: deriveTraceId('default'), ticket: 'case 12' }],
+  ])('POST %s requires a client with all tenants to select one', async (path, body) => {
+    for (const tenant of [null, '*']) {
+      const response = await fetch(`${urls.get(server)}/api/v1/${path}`, {
+        method: 'POST',
+        headers: { ...createHeaders('any', tenant), 'content-type': 'application/json' },
+        body: JSON.stringify(body),
+      });
+      expect([response.status, await response.text()]).toEqual([400, expect.stringContaining('single tenant')]);
+    }
+  });
+
+  test('a read without a tenant covers all tenants of a client with *', async () => {
+    const { groups } = (await request('aggregate?by=quorate.tenant', asClient('any'))) as unknown as {
+      groups: { key: string[] }[];
+    };
+    expect(groups.map(({ key }) => key[0])).toEqual(expect.arrayContaining(['default', 'shop']));
+  });
+
+  test.each(['traces', 'aggregate', 'alerts', 'deletions', 'cluster/holds'])(
+    'GET %s rejects a tenant that the entry of the client cannot select',
+    async (path) => {
+      const response = await fetch(`${urls.get(server)}/api/v1/${path}`, { headers: createHeaders('plain', 'shop') });
+      expect(response.status).toBe(403);
     },
   );
 
@@ -122,7 +148,10 @@ test.each([
   const args = ['trace', 'delete', '--where', 'user=bob', '--url', gateway.url, '--token-file', tokenFile];
   for (const scope of [[], ['--all-tenants']]) {
     const { code, stdout, stderr } = await runCli([...args, ...scope]);
-    expect([code, stdout + stderr]).toEqual([1, expect.stringContaining('tenants')]);
+    expect([code, stdout + stderr]).toEqual([
+      1,
+      expect.stringContaining(scope.length === 0 ? 'single tenant' : 'tenants'),
+    ]);
   }
   expect(await runCli([...args, '--tenant', 'default'])).toMatchObject({ code: 0 });
 });
@@ -151,6 +180,9 @@ test('a deletion fails if the nodes have tenants but the gateway has none', asyn
   const args = ['trace', 'delete', '--where', 'user=bob', '--url', gateway.url, '--token-file', tokenFile];
   for (const scope of [[], ['--all-tenants']]) {
     const { code, stdout, stderr } = await runCli([...args, ...scope]);
-    expect([code, stdout + stderr]).toEqual([1, expect.stringContaining('logs')]);
+    expect([code, stdout + stderr]).toEqual([
+      1,
+      expect.stringContaining(scope.length === 0 ? 'single tenant' : 'logs'),
+    ]);
   }
 });

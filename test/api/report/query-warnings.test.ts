@@ -101,7 +101,7 @@ describe('if clients write only to the tenant production', () => {
     ];
     const rule = { query: 'payment.id=*', keep: '400d' };
     const rules = [
-      { ...rule, name: 'untenanted' },
+      { ...rule, name: 'unwritten', tenant: 'default' },
       { ...rule, name: 'good', tenant: 'production' },
       { ...rule, name: 'stopped', tenant: 'production', query: 'renamed=*' },
     ];
@@ -140,7 +140,7 @@ describe('if clients write only to the tenant production', () => {
   test('an archive rule that cannot match, or does not, is in the log, the status and a metric', async () => {
     const isLogged = async (rule: string): Promise<boolean> =>
       logged.some((fields) => 'rule' in fields && fields.rule === rule);
-    await eventually('the warning about the tenant', () => isLogged('untenanted'));
+    await eventually('the warning about the tenant', () => isLogged('unwritten'));
     await sendSpans(
       node.url,
       [createSpan('paid', 'pay', Date.now(), { 'payment.id': { stringValue: '1' } })],
@@ -149,13 +149,13 @@ describe('if clients write only to the tenant production', () => {
     await eventually('the warning about the matches', () => isLogged('stopped'));
     const { archive } = await getJson<{ archive: ArchiveStatus }>(`${node.url}/api/v1/cluster`, {}, toHeaders('admin'));
     expect(Object.fromEntries(archive.queryRules?.map(({ name, warnings }) => [name, warnings]) ?? [])).toEqual({
-      untenanted: [expect.stringContaining('tenant default'), expect.stringContaining('no trace')],
+      unwritten: [expect.stringContaining('tenant default'), expect.stringContaining('no trace')],
       good: [],
       stopped: [expect.stringContaining('no trace')],
     });
     const metrics = await (await fetch(`${node.url}/metrics`, { headers: toHeaders('admin') })).text();
     expect(metrics.match(/(?<=^quorate_archive_rule_ineffective\{rule=")[^"]+(?="\} 1)/gm)?.toSorted()).toEqual([
-      'default/untenanted',
+      'default/unwritten',
       'production/stopped',
     ]);
     expect(await isLogged('good')).toBe(false);

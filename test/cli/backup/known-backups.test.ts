@@ -152,7 +152,7 @@ test('an erasure of all tenants finds a hashed value in a tenant that only the b
   expect(await erase('--all-tenants')).toMatchObject({ code: 1, stdout: expect.stringContaining('--redact-key-file') });
   expect(await erase('--redact-key-file', keyFile)).toMatchObject({
     code: 1,
-    stdout: expect.stringContaining('tenant shop'),
+    stderr: expect.stringContaining('single tenant'),
   });
   expect(await erase('--redact-key-file', keyFile, '--all-tenants', '--confirm', '1')).toMatchObject({ code: 0 });
   await runBackup(place.open(), node.url);

@@ -1,7 +1,6 @@
 /** `--tenant`, and the behavior of commands with a token that is restricted to tenants. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import Fastify from 'fastify';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { TestNode } from '../../api/test-node.ts';
 import { deepTest } from '../../support/depth.ts';
@@ -103,29 +102,14 @@ function listWriteCommands(): string[][] {
   ];
 }
 
-deepTest('commands that change data fail if the server would ignore --tenant', async () => {
+deepTest('commands that change data fail if the server cannot honor --tenant', async () => {
   for (const args of listWriteCommands()) {
     for (const tenants of ['prod', 'default|prod']) {
       const { code, stderr } = await runAs('legacy', [...args, '--tenant', tenants]);
-      expect([code, stderr], args.join(' ')).toEqual([1, expect.stringContaining(`ignores --tenant ${tenants}`)]);
+      expect([code, stderr], args.join(' ')).toEqual([1, expect.stringContaining('access to tenant "prod"')]);
     }
   }
   expect((await runAs('legacy', ['trace', 'get', traceId])).stdout).toContain('in-default');
-});
-
-deepTest('commands that change data ask for one tenant if the service restrictions differ', async () => {
-  // Only a signed-in user can have such restrictions. tenant-presentation.test.ts checks the server's response.
-  const server = Fastify().get('/api/v1/tenants', () => ({
-    tenants: ['prod', 'staging'],
-    canSelectAny: false,
-    selected: [],
-  }));
-  onTestFinished(() => server.close());
-  const url = await server.listen({ host: '127.0.0.1', port: 0 });
-  for (const args of listWriteCommands()) {
-    const { code, stderr } = await runCli([...args, '--url', url, '--tenant', 'prod|staging']);
-    expect([code, stderr], args.join(' ')).toEqual([1, expect.stringContaining('different service restrictions')]);
-  }
 });
 
 deepTest('an admin-only client that selects an inaccessible tenant leaves the default tenant unchanged', async () => {
@@ -146,7 +130,7 @@ deepTest('a token that is restricted to tenants can show the status, but cannot 
   expect([code, stderr]).toEqual([1, expect.stringContaining('restricted to specific tenants')]);
 });
 
-deepTest('`backup --tenant` warns that the backup contains all tenants', async () => {
+deepTest('`backup` rejects --tenant, because the backup contains all tenants', async () => {
   const { code, stderr } = await runAs('ops', ['backup', '--to', join(directory, 'backup'), '--tenant', 'prod']);
-  expect([code, stderr]).toEqual([0, expect.stringContaining('all tenants')]);
+  expect([code, stderr]).toEqual([1, expect.stringContaining('all tenants')]);
 });

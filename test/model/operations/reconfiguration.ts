@@ -30,7 +30,11 @@ export async function omitFlag(context: Context): Promise<void> {
   const { environment, http: url } = node;
   await waitForReplication(context);
   await node.kill();
-  node.environment = Object.fromEntries(Object.entries(environment).filter(([name]) => !names.includes(name)));
+  // A node without tenants does not start with rules that name one.
+  const ruleNames = safeguard === 'auth' || safeguard === 'tenants' ? /^QUORATE_(?:ALERT|ARCHIVE_KEEP)/ : null;
+  node.environment = Object.fromEntries(
+    Object.entries(environment).filter(([name]) => !names.includes(name) && ruleNames?.test(name) !== true),
+  );
   await deployment.launch([node]);
   const span = drawSpan(random, drawNewTrace(context));
   const request = { url, body: toExportRequest([span], deployment.nowMs), tenant: getTenant(span) };

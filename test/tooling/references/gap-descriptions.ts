@@ -267,7 +267,7 @@ export const deletionGapDescriptions: Readonly<Record<DeletionGapReason, GapDesc
   'other-tenants': {
     action: 'change',
     meaning:
-      'A token for all [tenants](tenants.md) (`*`) selected none, so only `default` was searched. Another tenant has data in the time range or, for a deletion by ID, in that trace.\n\nIf a gateway grants a token `*`, but the nodes restrict it to listed tenants, deletions and `quorate tenants` report this gap even with `--all-tenants`.',
+      'The list of [tenants](tenants.md) that `--all-tenants` and `quorate tenants` use is incomplete: a gateway grants the token `*`, but the nodes restrict it to listed tenants. With `--backup`, a backup has matches in a tenant that was not selected.',
     remedy:
       "Use `--all-tenants`, or select a tenant with `--tenant` or the `X-Scope-OrgID` header. `--tenant default` limits the deletion deliberately. If the nodes restrict the token, select a tenant, or grant it `*` in the nodes' `--auth` file.",
   },

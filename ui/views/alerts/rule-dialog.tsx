@@ -20,9 +20,11 @@ export function RuleDialog({ source, onClose }: { readonly source: RuleSource; r
   const [draft, setDraft] = useState(() => draftRule(source));
   const [rowId, setRowId] = useState('total');
   const [chosenTenant, setChosenTenant] = useState<string | null>(null);
-  const tenants = getTenant()?.split('|') ?? tenantList.value?.selected ?? [];
+  const { tenants: granted = [], canSelectAny = false } = tenantList.value ?? {};
+  const tenants = getTenant()?.split('|') ?? [...new Set(canSelectAny ? [defaultTenant, ...granted] : granted)];
   const tenant = chosenTenant ?? tenants[0] ?? defaultTenant;
-  const yaml = formatRuleYaml(draft, tenant);
+  // Only a cluster with tenants requires the key.
+  const yaml = formatRuleYaml(draft, tenant === defaultTenant && !canSelectAny && granted.length < 2 ? '' : tenant);
   const rows = source.chart?.rows.filter(({ kind, current }) => kind !== 'others' && current.query !== null) ?? [];
   useEffect(() => {
     dialog.current?.showModal();

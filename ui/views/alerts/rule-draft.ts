@@ -1,5 +1,4 @@
 /** Drafts an alert rule from a search or a chart, and writes it as a rules file (docs/alerts.md). */
-import { defaultTenant } from '../../../src/common/tenants.ts';
 import { minuteMs } from '../../../src/common/units.ts';
 import { capitalize } from '../../format.ts';
 import { addSpanCondition } from '../../search-box/narrow-query.ts';
@@ -72,9 +71,10 @@ function formatScalar(text: string): string {
   return /\p{Cc}/u.test(text) ? JSON.stringify(text) : `'${text.replaceAll("'", "''")}'`;
 }
 
+/** An empty `tenant` is omitted. */
 export function formatRuleYaml(draft: RuleDraft, tenant: string): string {
   const fields = {
-    tenant: tenant === defaultTenant ? '' : tenant,
+    tenant,
     query: draft.query,
     ...(draft.kind === 'trace' ? { after: draft.after } : { window: draft.window, for: draft.for }),
   };

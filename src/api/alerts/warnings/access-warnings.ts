@@ -10,7 +10,7 @@ import type { TraceCondition } from '../../../query/language/query.ts';
 import { findServices } from '../../auth/tenant-access.ts';
 import { listQueryLiterals, type Subject } from './rule-inputs.ts';
 
-export type AccessConfig = Pick<NodeConfig, 'trustsTenantHeader' | 'oidc' | 'nats' | 'selfTraces'>;
+export type AccessConfig = Pick<NodeConfig, 'oidc' | 'nats' | 'selfTraces'>;
 
 export interface TenantQuery {
   readonly subject: Subject;
@@ -44,13 +44,10 @@ const listReaderWarnings = (tenant: string, config: AccessConfig, auth: AuthFile
 export function listAccessWarnings(query: TenantQuery, config: AccessConfig, auth: AuthFile | null): string[] {
   const { subject, tenant, traces } = query;
   const writerNames = listRequiredNames(traces, 'writer').filter((name) => name !== '');
-  if (auth === null) {
-    if (subject === 'rule' && tenant !== defaultTenant && !config.trustsTenantHeader)
-      return [`The rule reads tenant ${tenant}, but this node has no tenants. Remove \`tenant\` from the rule.`];
+  if (auth === null)
     return writerNames.length > 0
       ? ['The query tests `quorate.writer:`, but spans have a writer only with --auth.']
       : [];
-  }
   const clients = [...auth.tokens.values(), ...auth.certificates.values()];
   const grants = listGrants(config, auth);
   const hasRole = (grant: Permissions, role: GrantedRole): boolean => hasTenantRole(grant, role, tenant);

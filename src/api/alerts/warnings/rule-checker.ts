@@ -136,7 +136,8 @@ export class RuleChecker {
     const { traces } = inputs;
     const auth = this.#deps.getAuthFile();
     const readableTraces: TraceCondition = services === null ? traces : { kind: 'some', spans: everySpan };
-    const warningsByTenant = Array.from(tenants, (tenant) =>
+    const coveredTenants = tenants.has(anyTenant) ? (auth?.tenants ?? tenants).union(defaultTenants) : tenants;
+    const warningsByTenant = Array.from(coveredTenants, (tenant) =>
       listAccessWarnings({ subject: 'query', tenant, traces: readableTraces }, this.#config, auth),
     );
     const quote = (name: string): string => JSON.stringify(name.slice(0, 64));

@@ -8,7 +8,7 @@ export const tenantList = schemaFor<TenantList>()(
     canSelectAny: [boolean, 'Whether the client has the tenant `*`, and may also select tenants that are not listed.'],
     selected: [
       strings,
-      'The tenants that a read with the same `X-Scope-OrgID` header covers. Empty if the client has different service restrictions in those tenants, in which case it must select a single tenant.',
+      'The tenants that a read with the same `X-Scope-OrgID` header covers, or `*` for all. Empty if the client has different service restrictions in those tenants, in which case it must select a single tenant.',
     ],
   }),
 );

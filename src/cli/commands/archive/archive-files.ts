@@ -5,7 +5,7 @@ import { connectionSettings } from '../../../config/client-flags.ts';
 import { createBooleanSetting } from '../../../config/flag-values.ts';
 import { defineSettings } from '../../../config/settings.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
-import { warnIfTenantIsSelected } from '../../client/tenant-selection.ts';
+import { rejectTenantSelection } from '../../client/tenant-selection.ts';
 import { formatQueryString } from '../../client/trace-pages.ts';
 import { CommandError, printWarning } from '../../command.ts';
 import { defineClientCommand } from '../../client/client-command.ts';
@@ -31,7 +31,7 @@ export const archiveFiles = defineClientCommand({
   describe: 'List the Parquet files that have the spans of a time range, for DuckDB, ClickHouse or Spark',
   settings: archiveFilesSettings,
   run: async (settings) => {
-    warnIfTenantIsSelected('archive');
+    rejectTenantSelection('archive');
     const { from, to } = resolveReportRange(settings);
     const path = `/api/v1/cluster/archive/files${formatQueryString({ from, to })}`;
     const list = (await fetchJson(settings.url, path)) as ArchiveFileList;

@@ -12,7 +12,7 @@ import { formatArchiveStatus, fetchArchiveStatus } from './archive-status.ts';
 import { CommandError, formatDocsCommand } from '../../command.ts';
 import { defineClientCommand } from '../../client/client-command.ts';
 import { fetchJson } from '../../client/fetch-json.ts';
-import { warnIfTenantIsSelected } from '../../client/tenant-selection.ts';
+import { rejectTenantSelection } from '../../client/tenant-selection.ts';
 import { archiveChangeSettings } from './change-settings.ts';
 
 const archiveWriteSettings = defineSettings({
@@ -31,7 +31,7 @@ const archiveWrite = defineClientCommand({
   describe: 'Export new spans from a running cluster to an archive',
   settings: archiveWriteSettings,
   run: async ({ url, to: location }) => {
-    warnIfTenantIsSelected('archive');
+    rejectTenantSelection('archive');
     // Loaded on demand, because every command imports this file.
     const { archiveNewSpans } = await import('./archive-new-spans.ts');
     await archiveNewSpans(url, location);

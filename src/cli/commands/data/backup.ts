@@ -16,7 +16,7 @@ import { fetchBackups, forgetBackup } from '../../backup/cluster-state.ts';
 import { openBackupStore, readBackup } from '../../backup/open-backup.ts';
 import { BackupProgress } from '../../backup/progress.ts';
 import { verifyBackup } from '../../backup/verify-backup.ts';
-import { warnIfTenantIsSelected } from '../../client/tenant-selection.ts';
+import { rejectTenantSelection } from '../../client/tenant-selection.ts';
 import { CommandError, defineCommand, printWarning } from '../../command.ts';
 import { defineClientCommand } from '../../client/client-command.ts';
 import { resolveDestination } from '../../destination.ts';
@@ -98,7 +98,7 @@ const backupForget = defineClientCommand({
   args: { backup: 'ID or destination of the backup, as shown by `quorate cluster status`' },
   settings: connectionSettings,
   run: async ({ url }, argv) => {
-    warnIfTenantIsSelected('backup');
+    rejectTenantSelection('backup');
     const name = String(argv['backup']);
     const spellings = [name, backupSettings.to.parse(name)];
     const backups = await fetchBackups(url);
@@ -141,7 +141,7 @@ export const backupCommand = defineClientCommand({
   }) => {
     if (acceptLoss && intervalMs !== null)
       throw new ConfigError('--accept-loss would hide future damage with --every. Run it once, without --every.');
-    warnIfTenantIsSelected('backup');
+    rejectTenantSelection('backup');
     // A run can be interrupted at any point. Exiting explicitly removes its lock and its temporary files.
     for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(intervalMs === null ? 130 : 0));
     const backup = new BackupWriter(await openBackupStore(resolveDestination(location)), printWarning);

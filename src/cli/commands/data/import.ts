@@ -13,7 +13,7 @@ import { defineClientCommand } from '../../client/client-command.ts';
 import { maxOutageMs, type InputFile, ImportRun } from '../../import/import-run.ts';
 import { SourceReader } from '../../import/source-reader.ts';
 import { readHeadersFile, SourceClient } from '../../import/source-client.ts';
-import { assertServerHonorsTenant, fetchSelectedTenants } from '../../client/tenant-selection.ts';
+import { fetchExportTenant } from '../../client/tenant-selection.ts';
 import { hasErrorCode } from '../../client/fetch-json.ts';
 
 export const importSettings = defineSettings({
@@ -70,16 +70,12 @@ export const importCommand = defineClientCommand({
       throw new CommandError('file arguments cannot be combined with --from: run a separate import for --from');
     const files = [...new Map(paths.flatMap(listInputFiles).map((file) => [resolve(file.path), file])).values()];
     const headers = readHeadersFile(headersPath);
-    await assertServerHonorsTenant(url);
     const clusterId = await fetchClusterId(url);
-    const [tenant = null, secondTenant] = selectedTenants ?? (await fetchSelectedTenants(url)) ?? [];
+    const tenant = selectedTenants?.[0] ?? (await fetchExportTenant(url));
     const importRun = new ImportRun(
       url,
       clusterId,
-      {
-        name: secondTenant === undefined ? tenant : null,
-        isExplicit: selectedTenants !== null,
-      },
+      { name: tenant, isExplicit: selectedTenants !== null },
       settings.logs !== 'off',
     );
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.once(signal, () => importRun.stop());

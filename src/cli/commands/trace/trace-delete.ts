@@ -36,7 +36,6 @@ import { ProgressBar } from '../../output/progress-bar.ts';
 import { reportQueryError } from './query-error.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';
 import { formatQueryString } from '../../client/trace-pages.ts';
-import { assertServerHonorsTenant } from '../../client/tenant-selection.ts';
 import { searchRangeSettings } from './query-settings.ts';
 import { type DeletionSelection, selectTraceIds, selectValues } from './deletion-selection.ts';
 import { readTraceIdFile } from './list-files.ts';
@@ -152,7 +151,6 @@ export const traceDelete = defineClientCommand({
       throw new ConfigError('specify either a trace ID or --where CONDITION, --ids-file FILE or --values-file FILE');
     if (settings['all-tenants'] && getSelectedTenants() !== null)
       throw new ConfigError('specify either --all-tenants or --tenant (QUORATE_TENANT), not both');
-    await assertServerHonorsTenant(settings.url);
     if (condition !== null) return deleteWhere({ conditions: [condition], isVerbatim: false }, settings);
     if (valuesPath !== null) return deleteWhere(selectValues(valuesPath, settings['values-key'] ?? ''), settings);
     if (settings.backup !== null)
@@ -173,7 +171,7 @@ async function resolveScope({
 }: DeleteSettings): Promise<{ readonly tenants: readonly (string | null)[]; readonly gaps: readonly DeletionGap[] }> {
   if (!allTenants) return { tenants: [null], gaps: [] };
   const { tenants, gaps } = await fetchStoredTenants(url);
-  return { tenants: tenants.length === 0 ? [null] : tenants, gaps };
+  return { tenants: tenants.length === 0 ? [defaultTenant] : tenants, gaps };
 }
 
 const createRequestOptions = (tenant: string | null, body: unknown): FetchOptions => ({

@@ -16,7 +16,6 @@ import { formatShortTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { formatTable } from '../../output/table.ts';
 import { sanitizeForTerminal } from '../../output/terminal-text.ts';
-import { assertServerHonorsTenant } from '../../client/tenant-selection.ts';
 import { readTraceIdFile } from './list-files.ts';
 import { idsFileSetting, parseTraceIdArgument, traceIdArgs } from './trace-id-argument.ts';
 
@@ -117,7 +116,6 @@ async function changeHolds(
   if ((typeof argv['trace-id'] === 'string') === (idsPath !== null))
     throw new ConfigError('specify either a trace ID or --ids-file FILE');
   const traceIds = idsPath === null ? [parseTraceIdArgument(argv)] : readTraceIdFile(idsPath);
-  await assertServerHonorsTenant(url);
   let failureCount = 0;
   for (const traceId of traceIds)
     await change(traceId).catch((error: unknown) => {

@@ -180,7 +180,8 @@ deepTest('`import --from` reads exactly one tenant of a Quorate source, and name
     return runAs('prod', target.url, 'import', ...flags);
   };
   expect((await importWith(asClient('team'))).stderr).toContain('merge');
-  expect((await importWith(asClient('legacy', 'prod'))).stderr).toContain('ignores X-Scope-OrgID');
+  expect((await importWith(asClient('ops'))).stderr).toContain('merge');
+  expect((await importWith(asClient('legacy', 'prod'))).stderr).toContain('403');
   expect(await listOwners(target)).toEqual([]);
   expect((await importWith(asClient('team', 'prod'))).stdout).toContain('Only tenant "prod"');
   expect(await listOwners(target)).toEqual(['prod/prod']);
