@@ -28,7 +28,9 @@ export async function sendChecked(
   request: Omit<HttpRequest, 'timeoutMs'>,
   timeoutMs = 600_000,
 ): Promise<BufferedResponse> {
-  const response = await client.send({ ...request, timeoutMs });
+  // On a node with tenants, a read without the header would cover all of them.
+  const headers = { 'x-scope-orgid': 'default', ...request.headers };
+  const response = await client.send({ ...request, headers, timeoutMs });
   if (response.status !== 200) throw new Error(`${request.path} returned ${response.status}: ${String(response.body)}`);
   return response;
 }

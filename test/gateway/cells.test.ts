@@ -105,7 +105,7 @@ test('exports fail over when a cell is down, and reads are rejected or marked as
   await nodes[0]?.stopAndKeepData();
   for (let remaining = 20; remaining > 0; remaining -= 1) await send();
   // The first of these exports may also be stored in the stopped cell, so the second cell reports its count as a range.
-  const response = await fetch(`${nodes[1]?.url}/api/v1/services?from=0&to=60000000000&step=60000`);
+  const response = await fetch(`${nodes[1]?.url}/api/v1/services?from=0&to=60000000000`);
   const { series, counted } = (await response.json()) as {
     readonly series: readonly [{ readonly calls: readonly number[] }];
     readonly counted: { readonly atLeast: number; readonly atMost: number };

@@ -1,5 +1,5 @@
 /** Autocompletion for the query language. */
-import type { TenantList } from '../../src/common/tenants.ts';
+import { isTenantName, type TenantList } from '../../src/common/tenants.ts';
 import { genAiKeys } from '../../src/otlp/agents/genai-keys.ts';
 import { getCachedJson } from './request-cache.ts';
 import { formatQueryKey, formatQueryValue, spanKinds } from './query-syntax.ts';
@@ -169,7 +169,10 @@ async function suggestConditions(query: string, word: PartialWord): Promise<Sugg
   else if (field === 'service') suggestions = suggestValues(await fetchServices(), 'Service');
   else if (field === 'kind') suggestions = suggestValues(spanKinds, '');
   else if (field === 'quorate.tenant' && operator === ':')
-    suggestions = suggestValues((await getCachedJson<TenantList>('/api/v1/tenants')).selected, 'Tenant');
+    suggestions = suggestValues(
+      (await getCachedJson<TenantList>('/api/v1/tenants')).selected.filter(isTenantName),
+      'Tenant',
+    );
   else if (field === 'to' && operator === ':') suggestions = suggestValues(await fetchAddresses(service), 'Address');
   else if (field === 'version' && operator === ':')
     suggestions = suggestValues(await fetchVersions(service), 'Version');

@@ -44,7 +44,10 @@ export function addAggregateTool(
       step: z.string().optional().describe('Return a row for each step, such as 10m, 1d or 1mo'),
       last: z.string().optional().describe('Time range ending now, such as 7d. Defaults to 1h'),
       range: z.enum(rangeNames).optional().describe('Calendar range, instead of last'),
-      timeZone: z.string().optional().describe('For range and step, such as Europe/Berlin. Defaults to UTC'),
+      timeZone: z
+        .string()
+        .optional()
+        .describe('For range, step, and times without an offset, such as Europe/Berlin. Defaults to UTC'),
       from: z.string().optional().describe('Start of the time range (RFC 3339)'),
       to: z.string().optional().describe('Exclusive end of the time range (RFC 3339)'),
       order: z.enum(['desc', 'asc']).optional().describe('Sort order of the groups'),

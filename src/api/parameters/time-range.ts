@@ -172,7 +172,7 @@ function fitStepMs(stepMs: number | null, range: RequestedRange): number {
   return Math.max(minStepMs, roundUpToMinutes(stepMs));
 }
 
-/** Returns the effective length of a step in milliseconds, which can exceed the requested one. Throws `bad-request`. */
+/** Returns the length of a step of Jaeger's charts in milliseconds, which can exceed the requested one. Throws `bad-request`. */
 export const parseStep = (step: unknown, range: RequestedRange): number =>
   fitStepMs(step === undefined ? null : parseStepLength(step), range);
 
@@ -186,6 +186,10 @@ export function resolveSteps(
 ): TimeSteps {
   if (step === null && firstStepNs === null) return createDefaultSteps(range);
   const stepMs = fitStepMs(step, range);
+  if (step !== null && step !== stepMs)
+    throw badRequest(
+      `step must be whole minutes, and divide the time range into fewer than ${maxSteps} steps: use step=${stepMs / minuteMs}m, or /api/v1/aggregate`,
+    );
   if (firstStepNs === null) return createStepsWithin(range, stepMs);
   if (firstStepNs <= range.fromNs && firstStepNs + BigInt(stepMs) * nsPerMs > range.fromNs)
     return createStepsWithin(range, stepMs, Number(firstStepNs / nsPerMs));

@@ -1,14 +1,13 @@
 /**
- * Resolves the parameters of a report: an aggregation or an export. Each report states the scope that this gives it, and
- * warns wherever that differs from what the request seems to ask for.
+ * Resolves the parameters of a report: an aggregation or an export. Each parameter is used as written, or rejected, and
+ * each report states the scope that results.
  */
-import { formatCalendarStep, getNominalStepMs } from '../../common/calendar.ts';
+import { type CalendarStep, formatCalendarStep, getNominalStepMs } from '../../common/calendar.ts';
 import { badRequest } from '../../common/errors.ts';
-import { formatCount } from '../../common/format.ts';
 import { limits } from '../../common/limits.ts';
 import { formatMeasure, parseMeasure, type SpanMeasure } from '../../common/measures.ts';
 import type { ReportScope } from '../../common/report-scope.ts';
-import { listTimeZoneWarnings, toWallMs } from '../../common/time-zone.ts';
+import { fromWallMs, listTimeZoneWarnings } from '../../common/time-zone.ts';
 import { hourMs, minuteMs, nsPerMs } from '../../common/units.ts';
 import { computeMaxSeries } from '../../query/counts.ts';
 import { buildDurationCondition, narrowQuery } from '../../query/language/query-rewrites.ts';
@@ -53,6 +52,13 @@ const localTimePattern = /^\d{4}-\d\d-\d\d(?:[T ]\d\d:\d\d(?::\d\d)?(?:[.,]\d+)?
 
 const toMs = (ns: bigint): number => Number(ns / nsPerMs);
 
+/** `ns` is `text` as parsed in UTC. If the text has no offset, returns the same wall time in `timeZone`. */
+function moveToZone(ns: bigint | null, text: unknown, timeZone: string): bigint | null {
+  if (ns === null || typeof text !== 'string' || !localTimePattern.test(text.trim())) return ns;
+  const zonedNs = ns + BigInt(fromWallMs(timeZone, toMs(ns)) - toMs(ns)) * nsPerMs;
+  return zonedNs < 0n ? 0n : zonedNs;
+}
+
 /** `defaults` are the bounds of a request without any. Throws `bad-request`. */
 export function resolveSelection(
   { query, raw, nowMs }: RequestInput<SelectionParameters>,
@@ -60,19 +66,13 @@ export function resolveSelection(
 ): Report<{ readonly traces: TraceCondition; readonly time: TimeRangeNs }> {
   const { q, toInclusive = false } = query;
   const timeZone = query.timeZone ?? 'UTC';
-  const bounds = expandNamedRange(query, nowMs);
+  const from = moveToZone(query.from, raw['from'], timeZone);
+  const to = moveToZone(query.to, raw['to'], timeZone);
+  const bounds = expandNamedRange({ range: query.range, timeZone, from, to }, nowMs);
   const range = { from: bounds.from ?? defaults.from, to: bounds.to ?? defaults.to, toInclusive };
   const time = resolveAggregationRange(range, nowMs, q.lastMs);
   const durations = buildDurationCondition({ exclusiveMinNs: query.over, inclusiveMaxNs: query.upTo });
   const warnings = listTimeZoneWarnings(timeZone);
-  for (const name of ['from', 'to'] as const) {
-    const text = raw[name];
-    const ms = toMs(bounds[name] ?? 0n);
-    if (typeof text === 'string' && localTimePattern.test(text.trim()) && toWallMs(timeZone, ms) !== ms)
-      warnings.push(
-        `"${name}" has no offset, so it was read in UTC, and not in ${timeZone}: add the offset, or use range.`,
-      );
-  }
   // The web UI adds a start that it has rounded down.
   const isNarrowed = q.lastMs !== null && bounds.from !== null && time.fromNs > bounds.from;
   if (isNarrowed && !String(raw['from']).startsWith('now-'))
@@ -120,8 +120,9 @@ export function resolveMeasureReport(
   };
   if (step === null) return { ...selection, request };
   const usedStep = formatUsedStep(step, request);
-  const stepWarnings = listStepWarnings(step, { text: usedStep, ms: stepMs ?? 0 }, rangeMs, bounds);
-  return { request, scope: { ...selection.scope, step: usedStep }, warnings: [...selection.warnings, ...stepWarnings] };
+  if (step !== 'auto' && stepMs !== (typeof step === 'object' ? getNominalStepMs(step) : step))
+    throw createStepError(step, usedStep, rangeMs, bounds);
+  return { ...selection, request, scope: { ...selection.scope, step: usedStep } };
 }
 
 function findSortPosition(sort: string, measures: readonly SpanMeasure[]): number {
@@ -144,20 +145,13 @@ function formatUsedStep(step: RequestedStep, { stepMs, zonedSteps, timeZone }: M
   return zonedSteps !== undefined && /\D$/.test(zonedSteps.step) ? zonedSteps.step : formatFixedStep(stepMs ?? 0);
 }
 
-function listStepWarnings(
-  step: RequestedStep,
-  used: { readonly text: string; readonly ms: number },
-  rangeMs: number,
-  bounds: StepBounds,
-): string[] {
-  if (step === 'auto') return [];
-  const requestedMs = typeof step === 'object' ? getNominalStepMs(step) : step;
-  if (used.ms === requestedMs) return [];
-  const change = `The step is ${used.text} instead of ${typeof step === 'object' ? formatCalendarStep(step) : formatFixedStep(step)}`;
-  if (bounds !== chartStepBounds) return [`${change}, because the time range has too many steps: narrow it.`];
-  const reason =
-    requestedMs * bounds.maxSteps < rangeMs
-      ? `a result has at most ${formatCount(bounds.maxSteps)} steps`
-      : 'steps are whole seconds';
-  return [`${change}, because ${reason}: export the groups with --all, or from /api/v1/export/groups, to keep it.`];
+function createStepError(step: number | CalendarStep, nearestStep: string, rangeMs: number, bounds: StepBounds): Error {
+  const isCalendar = typeof step === 'object';
+  const isChart = bounds === chartStepBounds;
+  const isFractional = !isCalendar && step % bounds.unitMs !== 0 && step * bounds.maxSteps >= rangeMs;
+  const reason = isFractional ? 'steps are whole seconds' : 'the time range has too many steps';
+  const alternative = isChart ? 'export the groups with --all, or from /api/v1/export/groups' : 'narrow the time range';
+  return badRequest(
+    `cannot use a step of ${isCalendar ? formatCalendarStep(step) : formatFixedStep(step)}, because ${reason}: use a step of ${nearestStep}, or ${alternative}`,
+  );
 }

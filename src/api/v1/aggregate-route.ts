@@ -75,6 +75,7 @@ export const aggregateRoute = {
   role: 'read',
   gateway: 'merge',
   path: '/api/v1/aggregate',
+  isReport: true,
   checksQuery: true,
   summary: 'Compute measures of matching spans, by group and over time',
   query: {
@@ -96,7 +97,7 @@ export const aggregateRoute = {
     ...calendarFields,
     step: field(
       optionalString,
-      'Also return series with steps of this length: `auto`, milliseconds, or a duration such as `5m`. It is rounded up to whole seconds, and raised if the range is longer than 1,440 steps, in both cases with a warning. With `timeZone`, steps such as `1d`, `1w` and `1mo` follow the calendar.',
+      'Also return series with steps of this length: `auto`, milliseconds, or a duration such as `5m`. It must be whole seconds, and divide the range into at most 1,440 steps. With `timeZone`, steps such as `1d`, `1w` and `1mo` follow the calendar.',
       parseMeasureStep,
     ),
     heatmap: stringField('Also return the distribution of `duration` or of a numeric attribute in each step.'),

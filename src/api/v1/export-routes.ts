@@ -33,6 +33,7 @@ export const exportRouteDeclarations = {
   exportSpans: {
     ...exportDefaults,
     path: '/api/v1/export/spans',
+    isReport: true,
     summary: 'Export all matching spans as CSV, xlsx or OTLP JSON lines',
     query: {
       q,
@@ -62,6 +63,7 @@ export const exportRouteDeclarations = {
   exportGroups: {
     ...exportDefaults,
     path: '/api/v1/export/groups',
+    isReport: true,
     summary: 'Export all groups and steps of an aggregation as CSV or xlsx',
     query: {
       q,
@@ -75,7 +77,7 @@ export const exportRouteDeclarations = {
       step: {
         ...step,
         schema: step.schema.describe(
-          `The length of a step, as in an aggregation. It is kept exactly, up to ${limits.exportStepsMax.toLocaleString('en-US')} steps.`,
+          `The length of a step, as in an aggregation. It can be any number of milliseconds, and the range can have up to ${limits.exportStepsMax.toLocaleString('en-US')} steps.`,
         ),
       },
       format: enumField(tableFormats, 'The format of the file.'),

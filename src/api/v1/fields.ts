@@ -156,7 +156,7 @@ export const calendarFields = {
   ),
   timeZone: field(
     optionalString,
-    'An IANA time zone such as `Europe/Berlin`, for `range`, for steps, and for the times in CSV. It does not apply to `from` and `to`, and the response warns if they lack an offset. Abbreviations such as BST are rejected. Defaults to UTC.',
+    'An IANA time zone such as `Europe/Berlin`, for `range`, for a `from` or `to` without an offset, for steps, and for the times in CSV. Abbreviations such as BST are rejected. Defaults to UTC.',
     (value) => {
       if (value === undefined || value === '') return null;
       const problem = typeof value === 'string' ? findTimeZoneProblem(value) : 'is not a single value';
@@ -180,7 +180,7 @@ export const timeSeries = {
   ...aggregationRange,
   step: field(
     optionalString,
-    'The length of a step, in milliseconds or with a unit, such as `5m`. It is rounded up to whole minutes, and raised if the range would have more than 1,440 steps.',
+    'The length of a step, in milliseconds or with a unit, such as `5m`. It must be whole minutes, and divide the range into fewer than 1,440 steps.',
     (value) => (value === undefined ? null : parseStepLength(value)),
   ),
   stepsFrom: field(

@@ -208,6 +208,7 @@ export const readRoutes = {
   getSpanHistogram: {
     ...readDefaults,
     path: '/api/v1/traces/histogram',
+    isReport: true,
     summary: 'Count matching spans by time and duration',
     query: { q, ...timeSeries, timeout: queryTimeout },
     response: {
@@ -220,6 +221,7 @@ export const readRoutes = {
   groupSpans: {
     ...readDefaults,
     path: '/api/v1/groups',
+    isReport: true,
     checksQuery: true,
     summary: 'Group matching spans by a field or an attribute',
     query: {
@@ -263,6 +265,7 @@ export const readRoutes = {
   getUsage: {
     ...readDefaults,
     path: '/api/v1/usage',
+    isReport: true,
     summary: 'Get the token usage and cost of AI agents',
     query: {
       by: {
@@ -325,6 +328,7 @@ export const readRoutes = {
   listServices: {
     ...readDefaults,
     path: '/api/v1/services',
+    isReport: true,
     summary: 'List services with their request rate, errors and latency',
     query: {
       by: enumField(['service', 'address'], '`address` returns a series for each service and address that it calls.'),
@@ -341,6 +345,7 @@ export const readRoutes = {
   getServiceRates: {
     ...readDefaults,
     path: '/api/v1/services/:service/red',
+    isReport: true,
     summary: 'Get the rate, errors and duration (RED metrics) of a service',
     params: { service },
     query: serviceRatesQuery,
@@ -349,6 +354,7 @@ export const readRoutes = {
   getServiceRatesByQueryParameter: {
     ...readDefaults,
     path: '/api/v1/services/red',
+    isReport: true,
     summary: 'Get the RED metrics of a service whose name cannot be a path segment',
     query: {
       service: field(
@@ -418,6 +424,7 @@ export const readRoutes = {
   getServiceMap: {
     ...readDefaults,
     path: '/api/v1/map',
+    isReport: true,
     summary: 'Get the service dependency map',
     query: {
       at: stringField('Return only the neighborhood of the node with this name.'),

@@ -90,6 +90,8 @@ export interface Route {
   readonly query?: RouteFields;
   /** Exempts a GET route from the check for unknown and misspelled query parameters. */
   readonly skipsParameterCheck?: true;
+  /** Marks a route that returns figures or an export, and therefore rejects every unknown query parameter. */
+  readonly isReport?: true;
   readonly body?: RequestBody;
   readonly maxBodyBytes?: number;
   readonly response: RouteResponse;

@@ -1,7 +1,8 @@
 /**
- * Checks the query parameters of the read routes in /api/v1. An unknown parameter is ignored and listed in a response
- * header, unless it is clearly meant as a real parameter. For example, ignoring `?query=error` would return every
- * trace, and the client would conclude that all of them had failed.
+ * Checks the query parameters of the read routes in /api/v1. A report rejects any unknown parameter, because its figures
+ * would look like the answer. Other routes ignore one and list it in a response header, unless it is clearly meant as a
+ * real parameter. For example, ignoring `?query=error` would return every trace, and the client would conclude that all
+ * of them had failed.
  */
 import type { FastifyInstance } from 'fastify';
 import { badRequest } from '../../common/errors.ts';
@@ -27,6 +28,7 @@ const aliases: Readonly<Record<string, readonly string[]>> = {
   timeout: ['wait'],
   column: ['columns', 'fields', 'select'],
   timeZone: ['tz', 'zone'],
+  range: ['period'],
 };
 /** Parameters of other tools that correspond to a condition in `q`. */
 const queryEquivalents: Readonly<Record<string, string>> = {
@@ -46,6 +48,9 @@ const queryEquivalents: Readonly<Record<string, string>> = {
   traceid: 'trace:',
 };
 
+/** Parameters that would change the time range, on a route that lacks them. */
+const calendarNames = new Set(['timezone', 'tz', 'zone', 'range', 'period']);
+
 const normalizeName = (name: string): string => name.toLowerCase().replaceAll(/[^a-z\d]/g, '');
 
 /** Shorter names are within one typo of too many parameters: for example, the cache buster `t` resembles `to`. */
@@ -62,7 +67,9 @@ export function checkQueryParameters(server: FastifyInstance): void {
       .filter((name) => !knownNames.includes(name) && !ignoredPattern.test(name))
       .map((name) => name.slice(0, 64).toWellFormed());
     for (const name of unknownNames) {
-      const correction = suggestCorrection(normalizeName(name), knownNames);
+      const correction =
+        suggestCorrection(normalizeName(name), knownNames) ??
+        (route.isReport === true ? `use only ${knownNames.join(', ')}` : null);
       if (correction !== null)
         throw badRequest(`unknown parameter ${JSON.stringify(name)} for ${route.path}: ${correction}`);
     }
@@ -80,6 +87,8 @@ function suggestCorrection(normalizedName: string, knownNames: readonly string[]
     knownNames.find((name) => normalizeName(name) === normalizedName) ??
     knownNames.find((name) => aliases[name]?.includes(normalizedName) === true);
   if (intendedName !== undefined) return `did you mean "${intendedName}"?`;
+  if (knownNames.includes('from') && calendarNames.has(normalizedName))
+    return 'use "from" and "to" with an offset, as in 2026-07-01T00:00%2B02:00';
   const condition =
     knownNames.includes('q') && Object.hasOwn(queryEquivalents, normalizedName)
       ? queryEquivalents[normalizedName]

@@ -121,6 +121,10 @@ describe('steps', () => {
     expect(parseSteps({}, time)).toMatchObject(expected);
   });
 
+  test.each(['1m', '90s', '8.5m'])('of %s over a week are rejected instead of lengthened', (step) => {
+    expect(() => parseSteps({ step }, week)).toThrow(/use step=[89]m/);
+  });
+
   test('can start less than one step before the range', () => {
     const parseWithOrigin = (stepsFrom: string): unknown => parseSteps({ step: '3h', stepsFrom }, week);
     expect(parseWithOrigin('2026-12-14T13:00Z')).toEqual(parseSteps({}, week));

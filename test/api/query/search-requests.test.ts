@@ -111,7 +111,7 @@ test('marks a value list as incomplete if it omits long values or maps', async (
 test.each([
   [`/api/v1/traces/${ids.now}?requestId=7`, 'requestId'],
   ['/api/v1/traces?q=error&t=1&utm_source=mail', 't, utm_source'],
-  ['/api/v1/services?a%0D%0Ab%E2%82%AC=1', 'a%0D%0Ab%E2%82%AC'],
+  ['/api/v1/attributes?a%0D%0Ab%E2%82%AC=1', 'a%0D%0Ab%E2%82%AC'],
   ['/api/v1/cluster/history?since=5', 'since'],
   ['/api/v1/services?consistency=stale', null],
 ])('%s succeeds, and lists the ignored parameters', async (path, ignored) => {
@@ -119,7 +119,20 @@ test.each([
   expect([response.status, response.headers.get('quorate-ignored-parameters')]).toEqual([200, ignored]);
 });
 
+test.each(['aggregate', 'export/spans', 'export/groups', 'groups', 'usage', 'services', 'map', 'traces/histogram'])(
+  'the report /api/v1/%s rejects any unknown parameter',
+  async (path) => {
+    const response = await fetch(`${node.url}/api/v1/${path}?currency=EUR`);
+    expect([response.status, await response.text()]).toEqual([400, expect.stringContaining('currency')]);
+  },
+);
+
 test.each([
+  ['/api/v1/aggregate?period=last-month', 'unknown parameter "period" for /api/v1/aggregate: did you mean "range"?'],
+  [
+    '/api/v1/traces?from=2026-07-01&timeZone=Europe/Berlin',
+    'unknown parameter "timeZone" for /api/v1/traces: use "from" and "to" with an offset, as in 2026-07-01T00:00%2B02:00',
+  ],
   ['/api/v1/traces?query=error', 'unknown parameter "query" for /api/v1/traces: did you mean "q"?'],
   ['/api/v1/traces?q=error&Limit=3', 'unknown parameter "Limit" for /api/v1/traces: did you mean "limit"?'],
   ['/api/v1/traces?start=now-1h', 'unknown parameter "start" for /api/v1/traces: did you mean "from"?'],

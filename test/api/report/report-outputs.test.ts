@@ -68,12 +68,12 @@ describe.each(['node', 'gateway'] as const)('on a %s', (target) => {
     ]);
 
   test.each([
-    [{ from: '2025-06-01', to: '2025-06-02', timeZone: 'Europe/Berlin' }, [/"from".*UTC/, /"to".*UTC/]],
+    [{ from: '2025-06-01T02:00', to: '2025-06-02 02:00:00', timeZone: 'Europe/Berlin' }, []],
     [{ from: '2025-06-01T00:00Z', to: '2025-06-02T02:00+02:00', timeZone: 'Europe/Berlin' }, []],
     [{ from: '2025-06-01', to: '2025-06-02', timeZone: 'UTC' }, []],
     [{ ...day, timeZone: 'PST' }, [/PST.*America\/Los_Angeles/]],
     [{ ...day, timeZone: 'CET' }, []],
-  ])('every report states the scope of %j, and warns where it differs', async (parameters, patterns) => {
+  ])('every report states the scope of %j, and warns about a doubtful zone', async (parameters, patterns) => {
     const scope = { fromMs: day.from, toMs: day.to, step: null, timeZone: parameters.timeZone };
     for (const report of await readReports(parameters))
       expect(report).toMatchObject({
@@ -98,13 +98,11 @@ describe.each(['node', 'gateway'] as const)('on a %s', (target) => {
     ['1d', 1_826, '2d', '2025-06-01T00:00:00.000Z'],
     ['500ms', 1, '1m', '2025-06-01T09:00:00.000Z'],
   ])(
-    'a step of %s over %i days is kept in an export, and otherwise becomes %s with a warning',
+    'a step of %s over %i days is kept in an export, and otherwise rejected in favor of %s',
     async (step, days, used, time) => {
       const request = { q: 'service:pay', by: 'cents', from: day.to - days * dayMs, to: day.to, step, timeZone: 'UTC' };
-      expect(await fetchAggregate(getUrl(), request)).toMatchObject({
-        scope: { step: used },
-        warnings: [expect.stringContaining(`${used} instead of ${step}`)],
-      });
+      const response = await requestAggregate(getUrl(), request);
+      expect([response.status, await response.text()]).toEqual([400, expect.stringContaining(`use a step of ${used}`)]);
       expect(await fetchExport(getUrl(), 'groups', request)).toMatchObject({
         scope: { step },
         warnings: [],

@@ -4,6 +4,7 @@
  */
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { maxSteps } from '../../../src/api/parameters/time-range.ts';
 import { dayMs, hourMs, minuteMs } from '../../../src/common/units.ts';
 import { FederatedCells } from '../../gateway/federation/federated-cells.ts';
 import { restartWithArchiveOnly } from '../../support/archived-node.ts';
@@ -258,9 +259,10 @@ describe.each(sources)(`from $name (SEED=${testSeed})`, ({ getUrl, draws, parame
     });
 
     test(`the groups in JSON, in steps of ${stepMs} ms`, async () => {
-      const response = await fetchAggregate(getUrl(), { ...request, ...grouping, limit: 20 });
+      const step = stepMs * maxSteps >= toMs - fromMs ? stepMs : 'auto';
+      const response = await fetchAggregate(getUrl(), { ...request, ...grouping, step, limit: 20 });
       const usedStepMs = response.stepMs as number;
-      expect(response.warnings.some((text) => text.includes('The step is'))).toBe(usedStepMs !== stepMs);
+      expect(['auto', usedStepMs]).toContain(step);
       const rows = [...response.groups, ...(response.others === null ? [] : [response.others])].flatMap(
         ({ series: [counts = [], sums = []] = [] }) =>
           counts.map(
