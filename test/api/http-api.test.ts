@@ -436,7 +436,7 @@ describe('cross-origin requests', () => {
       .flatMap(({ response }) => Object.keys(response.headers ?? {}))
       .map((name) => name.toLowerCase())
       .filter((name) => name.startsWith('quorate-'));
-    const tempoHeaders = ['quorate-more', 'quorate-repeated', 'quorate-searched-to'];
+    const tempoHeaders = ['quorate-more', 'quorate-repeated'];
     expect(exposed).toEqual(expect.arrayContaining([...quorateHeaders, ...declaredHeaders, ...tempoHeaders]));
   });
 

@@ -29,7 +29,6 @@ const exposedHeaders = [
   'quorate-range',
   'quorate-repeated',
   'quorate-routing',
-  'quorate-searched-to',
   'quorate-skipped-cells',
   'quorate-step',
   'quorate-time-zone',

@@ -10,7 +10,7 @@ import { calculateSeries } from '../../query/traceql/calculate-series.ts';
 import { compareSpans } from '../../query/traceql/compare.ts';
 import type { SearchProgress } from '../../query/traceql/find-traces.ts';
 import { collectSeries, type SeriesJob, type SeriesTable, type TimeSeries } from '../../query/traceql/series-table.ts';
-import { getLastSampleNs, isSameGrid, type SampleGrid, type SeriesWarning } from '../../query/traceql/series.ts';
+import { isSameGrid, type SampleGrid, type SeriesWarning } from '../../query/traceql/series.ts';
 import type { MetricOperand } from '../../query/traceql/ast.ts';
 import type { Freshness } from '../../service/views/consistency.ts';
 import type { LongQueryRunner, TraceReadApi } from '../../service/trace-store.ts';
@@ -25,18 +25,18 @@ import { toAnyValue, toJsonDouble } from './any-value.ts';
 import { computeCellCounts, parseCellCountsRequest, cellCountsContentType, encodeCellCounts } from './cell-counts.ts';
 import { formatExemplar, readExemplars } from './exemplars.ts';
 import {
+  createDroppedSpansError,
   createMetricTimeoutError,
-  createUndercountError,
-  createWarningSeries,
-  isFromGrafana,
-} from './grafana-warnings.ts';
+  createMissingCellError,
+  createSearchTimeoutError,
+  createTooManySeriesError,
+} from './incomplete-results.ts';
 import {
   type TempoTimeRange,
   parseTempoDurationNs,
   parseMetricTimeRange,
   parseTraceqlParameter,
 } from './parameters.ts';
-import { createSearchTimeoutError } from './progress.ts';
 import type { CountSpans, MetricRequest, SpanCounts } from './span-counts.ts';
 import { withRangeGaps } from '../../service/range-gaps.ts';
 import { describeGaps, hasGap, mergeGaps } from '../../common/gaps.ts';
@@ -111,9 +111,11 @@ export async function tempoMetricRoutes<Reads extends Pick<TraceReadApi, 'search
       return { ...result, searchedToNs: null, isByMinute: false, warnings: hasMore ? ['dropped-values'] : [] };
     }
     const { table, ...result } = await evaluateMetric({ countSpans, runJob }, { spans, metric }, getGrid);
-    const { series, isTruncated } = await runJob(collectSeries(table));
     if (result.searchedToNs !== null) throw createMetricTimeoutError();
-    return { ...result, series, warnings: isTruncated ? [...result.warnings, 'dropped-series'] : result.warnings };
+    if (result.warnings.includes('dropped-spans')) throw createDroppedSpansError();
+    const series = await runJob(collectSeries(table));
+    if (series === null) throw createTooManySeriesError();
+    return { ...result, series };
   };
   const respond = async (
     request: FastifyRequest<CompatibilityRequest>,
@@ -154,21 +156,16 @@ export async function tempoMetricRoutes<Reads extends Pick<TraceReadApi, 'search
       const result = await readFromLog(reads.searches, sources, () =>
         computeResult(request, metricRequest, countSpans),
       );
+      if (result.warnings.includes('missing-cell') || hasGap(result.gaps, 'cell-unreachable', 'cell-gone'))
+        throw createMissingCellError();
       const chart = { query: metricRequest, series: result.series, grid: metricRequest.getGrid(result.isByMinute) };
       const exemplars = Map.groupBy(
         await readExemplars(shortReads.searches, chart, metricRequest.exemplarCount),
         ({ series }) => series,
       );
       const message = reportCompleteness(headers, store.id, result);
-      const isUndercounted =
-        result.warnings.some((warning) => warning === 'dropped-spans' || warning === 'missing-cell') ||
-        hasGap(result.gaps, 'cell-unreachable', 'cell-gone');
-      if (isUndercounted && isFromGrafana(request)) throw createUndercountError(message);
-      // Traces Drilldown would present a further label of a comparison as an attribute.
-      const needsWarning = message !== '' && isFromGrafana(request) && metricRequest.metric.kind !== 'compare';
-      const warnings = needsWarning ? [createWarningSeries(message, getLastSampleNs(chart.grid), result.series)] : [];
       return {
-        series: [...warnings, ...result.series].map((series) => ({
+        series: result.series.map((series) => ({
           ...formatSeries(series),
           exemplars: exemplars.get(series)?.map(formatExemplar),
         })),
@@ -202,7 +199,7 @@ export async function tempoMetricRoutes<Reads extends Pick<TraceReadApi, 'search
 }
 
 type RunJob = <Result>(job: SeriesJob<Result>) => Promise<Result>;
-type MetricWarning = SeriesWarning | 'dropped-series' | 'dropped-values';
+type MetricWarning = SeriesWarning | 'dropped-values';
 
 interface Completeness extends Freshness, SearchProgress, Pick<SpanCounts, 'repeated'> {
   /** Only `compare()` samples. */
@@ -305,32 +302,18 @@ const formatInstantSeries = (series: TimeSeries): object => ({
   ...formatValue(series.samples[0]?.value ?? 0),
 });
 
-const warningMessages: Readonly<Record<MetricWarning, string>> = {
-  'dropped-series': 'The result has too many series, so only the largest are shown: use topk(), or a longer step.',
-  'dropped-spans':
-    'The query produced too many series to count all spans, so values and rankings may be wrong: add a filter, or group by fewer values.',
-  'dropped-values': 'The spans have too many distinct values, so some were not counted: use a longer step.',
-  'missing-cell': 'A cell is unavailable, so its spans were not counted.',
-};
-
 /** Sets the freshness and partial-result headers. Returns the same information as text, which is empty if complete. */
 function reportCompleteness(reply: HeaderSink, nodeId: ApiOptions['store']['id'], result: Completeness): string {
   const { warnings, isSample = false, repeated: resentSpanCount = 0 } = result;
   setReadHeaders(reply, nodeId, result);
   void reply.headers(buildResentSpansHeader(resentSpanCount));
-  if (warnings.some((warning) => warning.startsWith('dropped-'))) {
+  const messages = [...describeGaps(result.gaps, 'time range')];
+  if (warnings.includes('dropped-values')) {
     void reply.headers({ 'quorate-more': 'series' });
     markNotSearched(reply, 'limit');
+    messages.push('The spans have too many distinct values, so some were not counted: use a longer step.');
   }
   if (isSample) markNotSearched(reply, 'sample');
-  const messages = warnings.map((warning) => warningMessages[warning]);
-  // `missing-cell` already covers an unreachable cell.
-  messages.push(
-    ...describeGaps(
-      result.gaps.filter(({ kind }) => kind !== 'cell-unreachable'),
-      'time range',
-    ),
-  );
   if (isSample) messages.push('The values are estimated from a sample of the spans.');
   if (resentSpanCount > 0) messages.push(`Resent spans may have been counted twice (up to ${resentSpanCount}).`);
   return messages.join(' ');

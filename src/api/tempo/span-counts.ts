@@ -29,7 +29,7 @@ export interface MetricRequest {
   readonly getGrid: (isByMinute: boolean) => SampleGrid;
 }
 
-export interface SpanCounts extends MetricResult, Freshness {
+export interface SpanCounts extends Omit<MetricResult, 'gaps'>, Freshness {
   /** True if the steps are whole minutes. */
   readonly isByMinute: boolean;
   /** Samples before this time are incomplete. Null if all samples are complete. */

@@ -22,7 +22,7 @@ import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { publicRoute, readRoute } from '../auth/authorizer.ts';
 import { type CompatibilityRequest, getStringParameter } from '../parameters/parameters.ts';
 import { serveLongQuery } from '../query/long-query.ts';
-import { createUnfinishedSearchError, createWarningRows, isFromGrafana } from './grafana-warnings.ts';
+import { createSearchTimeoutError } from './incomplete-results.ts';
 import { tempoMetricRoutes } from './metric-routes.ts';
 import {
   translateLegacySearch,
@@ -31,7 +31,6 @@ import {
   parseTraceqlParameter,
   parseTraceLimit,
 } from './parameters.ts';
-import { createSearchTimeoutError, reportSearchProgress } from './progress.ts';
 import { createSpanCounter } from './span-counts.ts';
 import { tagListingRoutes } from './tag-routes.ts';
 import { traceByIdRoutes } from './trace-by-id.ts';
@@ -91,20 +90,12 @@ export async function tempoTraceRoutes(
         const found = await findTraces(search, view);
         return { ...found, gaps: mergeGaps(found.gaps, view.findRangeGaps?.(search.time) ?? []) };
       });
-      if (result.searchedToNs !== null && result.traces.length === 0) throw createSearchTimeoutError();
-      if (result.searchedToNs !== null && isFromGrafana(reply.request))
-        throw createUnfinishedSearchError(result.traces.length);
+      if (result.searchedToNs !== null) throw createSearchTimeoutError(result.traces.length);
       setReadHeaders(headers, store.id, result);
       // The web UI of a 1.2.0 gateway searches here for links to a span, and checks only for this header.
-      if (gatewayHeader in reply.request.headers && (result.gaps.length > 0 || result.searchedToNs !== null))
+      if (gatewayHeader in reply.request.headers && result.gaps.length > 0)
         void headers.headers({ 'quorate-partial': 'search' });
-      return {
-        traces: [
-          ...(isFromGrafana(reply.request) ? createWarningRows(result.gaps, search.time.toNs) : []),
-          ...result.traces.map((trace) => formatTrace(trace, text !== null)),
-        ],
-        metrics: reportSearchProgress(headers, result, search.time),
-      };
+      return { traces: result.traces.map((trace) => formatTrace(trace, text !== null)), metrics: {} };
     });
   });
 }

@@ -20,6 +20,8 @@ export interface CandidateRequest extends JoinQuery {
   readonly deadlineMs: number;
   /** With more candidates than this, the other groups are tried too. */
   readonly trialTraces: number;
+  /** See `JoinRequest`. */
+  readonly prefersSemiJoin?: boolean | undefined;
 }
 
 export interface Candidates {
@@ -101,7 +103,7 @@ export class CandidateCollector {
     // A semi-join cannot notice a trace whose rare span has expired. A long query has the time to examine every trace.
     const mayHideExpiry =
       trial.retainedFromMs > 0 && trial.retainedFromMs <= Number(this.#request.time.fromNs / nsPerMs);
-    if (mayHideExpiry && this.#view.progress !== undefined) return null;
+    if (mayHideExpiry && this.#view.progress !== undefined && this.#request.prefersSemiJoin !== true) return null;
     const [estimate, nowMs] = [trialTraces / trial.share, this.#view.clock.monotonicMs()];
     const trialDeadlineMs = nowMs + Math.min(msPerCandidate * estimate, 0.75 * (deadlineMs - nowMs));
     for (const group of groups) {

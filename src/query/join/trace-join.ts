@@ -33,6 +33,8 @@ export interface JoinRequest {
   readonly traces: TraceCondition;
   readonly time: TimeRangeNs;
   readonly tuning?: JoinTuning;
+  /** Lets a long query start from a rare group as a short one does, and miss a trace whose rare span has expired. */
+  readonly prefersSemiJoin?: boolean | undefined;
 }
 
 /** Receives each matching trace once, through one of its two methods. */
@@ -70,17 +72,28 @@ export const joinTraces = (request: JoinRequest, view: ReadView, visitor: JoinVi
 class TraceJoin {
   readonly #view: ReadView;
   readonly #visitor: JoinVisitor;
-  readonly #request: JoinQuery & JoinTuning & Pick<JoinRequest, 'time'>;
+  readonly #request: JoinQuery & JoinTuning & Pick<JoinRequest, 'time' | 'prefersSemiJoin'>;
   readonly #source: JoinSource;
   readonly #startMs: number;
   readonly #matchers: Readonly<Record<'whole' | 'proof' | 'refutation', TraceMatcher>>;
   #searchedToNs: bigint | null = null;
   #gaps: readonly Gap[] = [];
 
-  constructor({ traces, time, tuning = defaultJoinTuning }: JoinRequest, view: ReadView, visitor: JoinVisitor) {
+  constructor(
+    { traces, time, prefersSemiJoin, tuning = defaultJoinTuning }: JoinRequest,
+    view: ReadView,
+    visitor: JoinVisitor,
+  ) {
     this.#view = view;
     this.#visitor = visitor;
-    this.#request = { traces, time, driver: getPrimarySpanCondition(traces), groupTime: allTime, ...tuning };
+    this.#request = {
+      traces,
+      time,
+      prefersSemiJoin,
+      driver: getPrimarySpanCondition(traces),
+      groupTime: allTime,
+      ...tuning,
+    };
     this.#source = getJoinSource(view, tuning);
     this.#startMs = view.clock.monotonicMs();
     this.#matchers = {

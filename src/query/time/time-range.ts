@@ -54,7 +54,7 @@ function getRangeUpperBound({ min, max }: TimeRange, { fromNs, toNs }: TimeRange
 const maxLookbackNs = 60n * nsPerMinute;
 
 /**
- * Extends a range backward, for counts in which a span's match depends on other spans of its trace. Those spans may
+ * Extends a range backward, for a search of examples in which a span's match depends on other spans of its trace. Those spans may
  * have started earlier. To bound the cost, the range at most doubles.
  */
 export function withLookback({ fromNs, toNs }: TimeRangeNs): TimeRangeNs {
@@ -63,7 +63,7 @@ export function withLookback({ fromNs, toNs }: TimeRangeNs): TimeRangeNs {
   return { fromNs: fromNs > lookbackNs ? fromNs - lookbackNs : 0n, toNs };
 }
 
-/** Clamps `searchedToNs` to the start of the requested range, because `withLookback` lets a search continue past it. */
+/** Clamps `searchedToNs` to the start of the requested range, which a search can pass. */
 export const clampProgress = (searchedToNs: bigint | null, { fromNs }: TimeRangeNs): bigint | null =>
   searchedToNs !== null && searchedToNs < fromNs ? fromNs : searchedToNs;
 

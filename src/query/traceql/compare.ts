@@ -11,7 +11,8 @@ import { traceIdBytes } from '../../otlp/constants.ts';
 import { RecordJoiner } from '../../otlp/logs/record-joiner.ts';
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
-import type { SpanCondition } from '../language/query.ts';
+import { hasOnlySpanConditions } from '../language/query-rewrites.ts';
+import type { SpanCondition, TraceCondition } from '../language/query.ts';
 import type { BlockAddress } from '../read-view.ts';
 import { openBlock } from '../spans/block-cache.ts';
 import { type StoredSpan, visitTraceSpans } from '../spans/block-spans.ts';
@@ -30,7 +31,7 @@ import { type SampleGrid, findSampleIndex } from './series.ts';
 import { buildSpanTree, type TreeSpan } from './span-tree.ts';
 import { decodeStoredSpan } from './span-decoder.ts';
 import { type CompareMetric, type IntrinsicName, intrinsics, type Scalar, type Stage, toValueKey } from './ast.ts';
-import { toExactCondition, toCandidateCondition } from './translate.ts';
+import { toExactCondition, toCandidateCondition, toResultCondition } from './translate.ts';
 
 export interface CompareResult {
   readonly series: readonly TimeSeries[];
@@ -161,6 +162,8 @@ async function countTraces(
   const [runStages, matchesSelection] = [compileStages(stage), compileExpressionPredicate(selection)];
   const isSelected = (span: DecodedSpan, treeSpan: TreeSpan): boolean =>
     (selectedTime === null || isInRange(selectedTime, treeSpan.startNs)) && matchesSelection(span, treeSpan);
+  // A sample is drawn from the traces that have all spansets in the range, because the others rarely match.
+  const isExact = maxTraces === Infinity;
   const sampleSide = (side: Side, sampledStage: Stage, timeRange: TimeRangeNs): Promise<TraceSample> => {
     const visit = function* (spans: readonly SpanSlice[]): Generator<void, void, void> {
       for (const set of yield* runStages(yield* buildSpanTree(spans)))
@@ -172,17 +175,18 @@ async function countTraces(
           if (isSelected(span, treeSpan) === (side === 'selection')) counts.add(side, span, treeSpan, 1);
         }
     };
-    return sampleTraces(
-      { traces: toCandidateCondition(sampledStage), time: timeRange, maxTraces, visit },
-      { ...options, isOnlyPage: true },
-    );
+    const traces: TraceCondition = isExact
+      ? { kind: 'some', spans: toResultCondition(sampledStage) }
+      : toCandidateCondition(sampledStage);
+    return sampleTraces({ traces, time: timeRange, maxTraces, visit }, { ...options, isOnlyPage: true });
   };
   const selectedStage: Stage = { kind: 'pipeline', stages: [stage, { kind: 'filter', expression: selection }] };
   const samples = await Promise.all([
     sampleSide('selection', selectedStage, selectedTime === null ? time : intersectTimeRanges(time, selectedTime)),
     sampleSide('baseline', stage, time),
   ]);
-  return samples.some(({ isComplete }) => !isComplete);
+  const mayOmitTraces = !isExact && !hasOnlySpanConditions(toCandidateCondition(stage));
+  return mayOmitTraces || samples.some(({ isComplete }) => !isComplete);
 }
 
 const isInRange = ({ fromNs, toNs }: TimeRangeNs, ns: bigint): boolean => ns >= fromNs && ns <= toNs;

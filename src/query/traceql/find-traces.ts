@@ -1,15 +1,16 @@
 /** Searches with TraceQL. The native search finds candidate traces, and the pipeline then runs on each whole trace. */
 import type { Gap } from '../../common/gaps.ts';
-import { dayMs, nsPerMs } from '../../common/units.ts';
 import { TraceMatcher, type TraceSummary } from '../filter/trace-matcher.ts';
+import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
 import type { TraceCondition } from '../language/query.ts';
 import { drainSearch, search, type SearchOptions } from '../search/search.ts';
-import { allTime, intersectTimeRanges, type TimeRangeNs } from '../time/time-range.ts';
+import type { TimeRangeNs } from '../time/time-range.ts';
 import { type ProjectedSpanSet, compileProjection } from './projection.ts';
 import { compileStages, type SpanSet } from './pipeline.ts';
 import { buildSpanTree } from './span-tree.ts';
 import type { Stage, TraceqlQuery } from './ast.ts';
 import { toCandidateCondition } from './translate.ts';
+import { type SpanSetVisitor, visitWholeTraces } from './whole-traces.ts';
 
 export interface TraceqlResult {
   readonly summary: TraceSummary;
@@ -31,7 +32,7 @@ export interface TraceqlSearch {
 }
 
 interface SearchCoverage extends SearchProgress {
-  /** Has `not-searched` if candidates were left untested although the page is not full. */
+  /** Reports the candidates that were left untested or undecided although the page is not full. */
   readonly gaps: readonly Gap[];
 }
 
@@ -45,9 +46,10 @@ export async function findTraces(
   const { query, time, limit, maxSpansPerSet } = request;
   const project = compileProjection(query.spans, maxSpansPerSet);
   const projections = new Map<string, { readonly sets: readonly ProjectedSpanSet[]; readonly rankNs: bigint }>();
+  const testedIds = new Set<string>();
   const results = searchTraces(
     query.spans,
-    { time, limit: query.isMostRecent ? Infinity : limit },
+    { time, limit: query.isMostRecent ? Infinity : limit, testedIds },
     options,
     function* (traceId, sets, rankNs) {
       projections.set(traceId, { sets: yield* project(sets), rankNs });
@@ -61,7 +63,7 @@ export async function findTraces(
     if (step.done === true) {
       const coverage =
         step.value.searchedToNs === null
-          ? await addStraddlingTraces(request, options, traces)
+          ? await addStraddlingTraces(request, options, traces, testedIds)
           : { ...step.value, gaps: [] };
       return { traces: sortNewestFirst().slice(0, limit), ...coverage };
     }
@@ -77,10 +79,8 @@ export async function findTraces(
   }
 }
 
-/** The number of traces that `addStraddlingTraces` tests per spanset inside the time range, and on each side of it. */
-export const maxStraddlingCandidates = 500;
-/** How far outside the time range a spanset may start. */
-const straddlingMarginNs = BigInt(dayMs) * nsPerMs;
+/** The number of traces that `addStraddlingTraces` tests per spanset in a search of the archive. */
+const maxArchivedCandidates = 500;
 
 const listGroups = (condition: TraceCondition): TraceCondition[] =>
   'operands' in condition ? condition.operands.flatMap(listGroups) : [condition];
@@ -88,68 +88,57 @@ const listGroups = (condition: TraceCondition): TraceCondition[] =>
 const requiresSeveralGroups = (condition: TraceCondition): boolean =>
   'operands' in condition && (condition.kind === 'and' || condition.operands.some(requiresSeveralGroups));
 
-/** Whether every trace that meets `condition` meets one of the `groups`. */
-function isCoveredBy(condition: TraceCondition, groups: ReadonlySet<TraceCondition>): boolean {
-  if (!('operands' in condition)) return groups.has(condition);
-  const isCovered = (operand: TraceCondition): boolean => isCoveredBy(operand, groups);
-  return condition.kind === 'and' ? condition.operands.some(isCovered) : condition.operands.every(isCovered);
-}
-
 /**
  * `searchTraces` requires all spansets of `&&` and of structural operators in the time range, which lets the rarest one
- * drive it. This fills up its `results` with the traces that have only some of them there. Any spanset can match every
- * trace, so each contributes a limited number of candidates, which include all traces of a rare one.
+ * drive it. This fills up its `results` with the traces that have only some of them there.
  */
 async function addStraddlingTraces(
-  { query, time, limit, maxSpansPerSet }: TraceqlSearch,
+  { query: { spans: stage }, time, limit, maxSpansPerSet }: TraceqlSearch,
   options: SearchOptions,
   results: TraceqlResult[],
+  testedIds: Set<string>,
 ): Promise<SearchCoverage> {
-  const condition = toCandidateCondition(query.spans);
-  if (!requiresSeveralGroups(condition)) return fullCoverage;
+  const condition = toCandidateCondition(stage);
+  const isDone = (): boolean => results.length >= limit;
+  if (!requiresSeveralGroups(condition) || isDone()) return fullCoverage;
   const groups = listGroups(condition);
-  const runStages = compileStages(query.spans);
-  const project = compileProjection(query.spans, maxSpansPerSet);
-  const testedIds = new Set(results.map(({ summary }) => summary.traceId));
+  const anyGroup: TraceCondition = { kind: 'or', operands: groups };
+  const project = compileProjection(stage, maxSpansPerSet);
+  const addResult: SpanSetVisitor = function* (traceId, sets, spans) {
+    const matcher = new TraceMatcher(anyGroup, time);
+    yield* matcher.evaluate(spans);
+    if (matcher.rank !== null) results.push({ summary: matcher.summarize(traceId), sets: yield* project(sets) });
+  };
+  if (options.remote === undefined || options.remote.join !== undefined) {
+    const request = { stage, anchor: getPrimarySpanCondition(anyGroup), time, skippedIds: testedIds, isDone };
+    const end = await visitWholeTraces(request, options, addResult);
+    return isDone() ? fullCoverage : end;
+  }
+
+  // A join does not cover the archive. Any spanset can match every trace, so each contributes limited candidates.
+  const runStages = compileStages(stage);
   const visit: SearchOptions['visit'] = function* (traceId, spans) {
     if (testedIds.has(traceId)) return;
     testedIds.add(traceId);
     const sets = yield* runStages(yield* buildSpanTree(spans));
-    if (sets.length === 0) return;
-    const matcher = new TraceMatcher({ kind: 'or', operands: groups }, time);
-    yield* matcher.evaluate(spans);
-    if (matcher.rank !== null) results.push({ summary: matcher.summarize(traceId), sets: yield* project(sets) });
+    if (sets.length > 0) yield* addResult(traceId, sets, spans);
   };
-  const before = intersectTimeRanges(allTime, { fromNs: time.fromNs - straddlingMarginNs, toNs: time.fromNs - 1n });
-  const after = intersectTimeRanges(allTime, { fromNs: time.toNs + 1n, toNs: time.toNs + straddlingMarginNs });
-  // The groups that have no untested candidates.
-  const testedInside = new Set(groups);
-  const testedOutside = new Set(groups);
-  for (const range of [time, before, after].filter(({ fromNs, toNs }) => fromNs <= toNs)) {
-    const tested = range === time ? testedInside : testedOutside;
-    for (const traces of tested) {
-      if (results.length >= limit) return fullCoverage;
-      // A full page can have a cursor although no trace remains, so the page has room for one more.
-      const request = { traces, time: range, limit: maxStraddlingCandidates + 1, after: null };
-      const { isTruncated, next } = await drainSearch(search(request, { ...options, isOnlyPage: true, visit }));
-      if (isTruncated) return { searchedToNs: time.fromNs, gaps: [] };
-      if (next !== null) tested.delete(traces);
-    }
-    // Every result has a spanset in the time range, so the candidates there include them all.
-    if (testedInside.size === groups.length) return fullCoverage;
+  let hasUntested = false;
+  for (const traces of groups) {
+    // A full page can have a cursor although no trace remains, so the page has room for one more.
+    const request = { traces, time, limit: maxArchivedCandidates + 1, after: null };
+    const { isTruncated, next } = await drainSearch(search(request, { ...options, isOnlyPage: true, visit }));
+    if (isDone()) return fullCoverage;
+    if (isTruncated) return { searchedToNs: time.fromNs, gaps: [] };
+    hasUntested ||= next !== null;
   }
-  // Every missing result also has a spanset outside the range, and has each spanset that the query requires.
-  const isComplete =
-    testedOutside.size === groups.length || isCoveredBy(condition, testedInside.intersection(testedOutside));
-  return isComplete || results.length >= limit
-    ? fullCoverage
-    : { searchedToNs: null, gaps: [{ kind: 'not-searched', reason: 'sample' }] };
+  return hasUntested ? { searchedToNs: null, gaps: [{ kind: 'not-searched', reason: 'sample' }] } : fullCoverage;
 }
 
-/** Yields the traces in which the pipeline finds any spans, after passing their spansets to `visit`. */
+/** Yields the traces in which the pipeline finds any spans, after passing their spansets to `visit`. Adds all traces that it has read to `testedIds`. */
 export async function* searchTraces(
   stage: Stage,
-  { time, limit }: Pick<TraceqlSearch, 'time' | 'limit'>,
+  { time, limit, testedIds }: Pick<TraceqlSearch, 'time' | 'limit'> & { readonly testedIds?: Set<string> },
   options: SearchOptions,
   visit: (traceId: string, sets: readonly SpanSet[], rankNs: bigint) => Generator<void, void, void>,
 ): AsyncGenerator<TraceSummary, SearchProgress, void> {
@@ -159,6 +148,7 @@ export async function* searchTraces(
     {
       ...options,
       visit: function* (traceId, spans, rankNs) {
+        testedIds?.add(traceId);
         const sets = yield* runStages(yield* buildSpanTree(spans));
         if (sets.length === 0) return false;
         yield* visit(traceId, sets, rankNs);

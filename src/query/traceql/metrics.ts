@@ -3,6 +3,7 @@
  * segments. Any other metric is evaluated on assembled traces.
  */
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
+import type { Gap } from '../../common/gaps.ts';
 import { minuteMs, nsPerMs } from '../../common/units.ts';
 import { aggregate, type Aggregated, type AggregateRequest, aggregateRollups } from '../aggregators/aggregate.ts';
 import { getMaxDuplicates } from '../count-bounds.ts';
@@ -13,19 +14,23 @@ import type { ReadView } from '../read-view.ts';
 import { computeCompleteFromMs } from '../rollups/rollups.ts';
 import type { TimeSteps } from '../time/time-steps.ts';
 import { drainSearch, type SearchOptions } from '../search/search.ts';
-import { clampProgress, type TimeRangeNs, withLookback } from '../time/time-range.ts';
+import { clampProgress, type TimeRangeNs } from '../time/time-range.ts';
 import { isTraceLevelField, type Metric, type Stage, type TraceqlQuery } from './ast.ts';
 import { createContext } from './evaluate.ts';
 import { buildLogRecordCondition } from './field-projection.ts';
 import { type SearchProgress, searchTraces } from './find-traces.ts';
 import { createSpanMeasurer, MetricAggregator } from './metric-aggregator.ts';
+import type { SpanSet } from './pipeline.ts';
 import { getLastSampleNs, MetricSeries, type SampleGrid } from './series.ts';
-import { toCandidateCondition, toExactCondition } from './translate.ts';
+import { toCandidateCondition, toExactCondition, toResultCondition } from './translate.ts';
+import { visitWholeTraces } from './whole-traces.ts';
 
 export interface MetricResult extends SearchProgress {
   readonly series: MetricSeries;
   /** Number of spans that may have been counted twice because they were resent. */
   readonly repeated?: number;
+  /** Reports the partly expired traces whose match is undecided. */
+  readonly gaps?: readonly Gap[];
 }
 
 /** A metric that is computed from spans, rather than calculated from other metrics. */
@@ -119,7 +124,7 @@ function toMetricResult(result: Aggregated<{ readonly series: MetricSeries }>, u
 
 const spansPerYield = 32;
 
-/** Computes a metric from assembled traces, newest first. They hold no duplicate spans. */
+/** Computes a metric from assembled traces, which hold no duplicate spans. */
 export async function measureTraces(
   { spans: stage, metric }: BaseMetric,
   grid: SampleGrid,
@@ -128,23 +133,23 @@ export async function measureTraces(
   const series = new MetricSeries(metric, grid);
   const measure = createSpanMeasurer(stage, metric);
   const time = getGridTimeRange(grid);
-  const searchTime = hasOnlySpanConditions(toCandidateCondition(stage)) ? time : withLookback(time);
-  const results = searchTraces(
-    stage,
-    { time: searchTime, limit: Infinity },
-    { ...options, isOnlyPage: true },
-    function* (_, sets) {
-      for (const { spans } of sets)
-        for (const [index, treeSpan] of spans.entries()) {
-          if (index % spansPerYield === 0) yield;
-          // Skip placeholders, which only hold the log records of missing spans.
-          const measurement = isRecordScope(treeSpan.slice.scope)
-            ? null
-            : measure(createContext(treeSpan.slice, treeSpan));
-          if (measurement !== null)
-            series.add(treeSpan.startNs, measurement.value, measurement.labels, measurement.weight);
-        }
-    },
-  );
+  function* addSpans(_: string, sets: readonly SpanSet[]): Generator<void, void, void> {
+    for (const { spans } of sets)
+      for (const [index, treeSpan] of spans.entries()) {
+        if (index % spansPerYield === 0) yield;
+        // Skip placeholders, which only hold the log records of missing spans.
+        const measurement = isRecordScope(treeSpan.slice.scope)
+          ? null
+          : measure(createContext(treeSpan.slice, treeSpan));
+        if (measurement !== null)
+          series.add(treeSpan.startNs, measurement.value, measurement.labels, measurement.weight);
+      }
+  }
+  if (!hasOnlySpanConditions(toCandidateCondition(stage)))
+    return {
+      series,
+      ...(await visitWholeTraces({ stage, anchor: toResultCondition(stage), time }, options, addSpans)),
+    };
+  const results = searchTraces(stage, { time, limit: Infinity }, { ...options, isOnlyPage: true }, addSpans);
   return { series, searchedToNs: clampProgress((await drainSearch(results)).searchedToNs, time) };
 }

@@ -135,19 +135,12 @@ function findCutoff(
   return { value, tieCount: nonZeroCount - sorted.findIndex((other) => Object.is(other, value)) };
 }
 
-export interface CollectedSeries {
-  readonly series: TimeSeries[];
-  /** Whether the limits of a response excluded some series. */
-  readonly isTruncated: boolean;
-}
-
-/** Returns the series that have samples, in the order of their rows. If there are too many, returns the largest. */
-export function* collectSeries(table: SeriesTable): SeriesJob<CollectedSeries> {
+/** Returns the series that have samples, in the order of their rows, or null if they exceed the limits of a response. */
+export function* collectSeries(table: SeriesTable): SeriesJob<TimeSeries[] | null> {
   const { rows, timesNs } = table;
   const fits = rows.length <= limits.statisticsSeriesMax && rows.length * timesNs.length <= limits.statisticsPointsMax;
-  const { selectedRows, isTruncated } = fits
-    ? { selectedRows: [...rows.keys()], isTruncated: false }
-    : yield* selectLargest(table);
+  const selectedRows = fits ? [...rows.keys()] : yield* selectNonemptyRows(table);
+  if (selectedRows === null) return null;
   const selected = selectedRows.map((row) => ({ row, samples: [] as TimeSeries['samples'][number][] }));
   for (const [stepIndex, atNs] of timesNs.entries()) {
     yield;
@@ -160,49 +153,29 @@ export function* collectSeries(table: SeriesTable): SeriesJob<CollectedSeries> {
     }
   }
   const series = selected.map(({ row, samples }) => ({ labels: rows[row] as Labels, samples }));
-  return { series: series.filter(({ samples }) => samples.length > 0), isTruncated };
+  return series.filter(({ samples }) => samples.length > 0);
 }
 
-/**
- * Ranks series by the sum of their absolute values. The buckets or quantiles of one `by()` group count as one series,
- * because a histogram with missing buckets would be misleading.
- */
-function* selectLargest(table: SeriesTable): SeriesJob<{ selectedRows: number[]; isTruncated: boolean }> {
+/** Returns null if there are too many. The buckets or quantiles of one `by()` group count as one series. */
+function* selectNonemptyRows(table: SeriesTable): SeriesJob<number[] | null> {
   const { rows, timesNs } = table;
-  const [sizes, sampleCounts] = [new Float64Array(rows.length), new Uint32Array(rows.length)];
+  const sampleCounts = new Uint32Array(rows.length);
   for (const stepIndex of timesNs.keys()) {
     yield;
-    addToSizes(yield* table.readStep(stepIndex), sizes, sampleCounts);
+    const { isPresent } = yield* table.readStep(stepIndex);
+    for (let row = 0; row < rows.length; row += 1)
+      sampleCounts[row] = (sampleCounts[row] as number) + (isPresent[row] as number);
   }
-  const groups = new Map<string, { readonly rows: number[]; size: number; sampleCount: number }>();
+  const selectedRows: number[] = [];
+  const sampleCountsByGroup = new Map<string, number>();
   for (const [row, labels] of rows.entries()) {
     if (row % rowsPerYield === 0) yield;
     if (sampleCounts[row] === 0) continue;
     const key = toLabelsKey(labels, [bucketLabel, quantileLabel]);
-    let group = groups.get(key);
-    if (group === undefined) groups.set(key, (group = { rows: [], size: 0, sampleCount: 0 }));
-    group.rows.push(row);
-    group.size += sizes[row] as number;
-    group.sampleCount = Math.max(group.sampleCount, sampleCounts[row] as number);
+    sampleCountsByGroup.set(key, Math.max(sampleCountsByGroup.get(key) ?? 0, sampleCounts[row] as number));
+    if (sampleCountsByGroup.size > limits.statisticsSeriesMax) return null;
+    selectedRows.push(row);
   }
-  const selectedGroups: number[][] = [];
-  let pointCount = 0;
-  for (const group of [...groups.values()].sort((a, b) => b.size - a.size || 0)) {
-    if (selectedGroups.length >= limits.statisticsSeriesMax || pointCount >= limits.statisticsPointsMax) break;
-    selectedGroups.push(group.rows);
-    pointCount += group.sampleCount;
-  }
-  return {
-    selectedRows: selectedGroups.flat().sort((a, b) => a - b),
-    isTruncated: selectedGroups.length < groups.size,
-  };
-}
-
-function addToSizes({ values, isPresent }: StepColumn, sizes: Float64Array, sampleCounts: Uint32Array): void {
-  for (let row = 0; row < values.length; row += 1) {
-    if (isPresent[row] === 0) continue;
-    const value = values[row] as number;
-    if (!Number.isNaN(value)) sizes[row] = (sizes[row] as number) + Math.abs(value);
-    sampleCounts[row] = (sampleCounts[row] as number) + 1;
-  }
+  const pointCount = sampleCountsByGroup.values().reduce((sum, count) => sum + count, 0);
+  return pointCount > limits.statisticsPointsMax ? null : selectedRows;
 }

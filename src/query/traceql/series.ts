@@ -191,7 +191,7 @@ export class MetricSeries {
 
   /** Returns the series of a response that consists of this metric alone, without yielding. See `toTable`. */
   toTimeSeries(fromNs: bigint | null): TimeSeries[] {
-    return runSync(collectSeries(runSync(this.toTable(fromNs)))).series;
+    return runSync(collectSeries(runSync(this.toTable(fromNs)))) ?? [];
   }
 
   /** Returns the filtered series. Omits the steps that start before `fromNs`, because their counts are incomplete. */

@@ -124,38 +124,12 @@ describe.each(['a node', 'a gateway', 'a gateway with cells'])('on %s', (name) =
     expect((await fetch(toUrl('/api/v1/aggregate', { timeout }))).status).toBe(400);
   });
 
-  const fetchMetric = (q: string, userAgent = 'Grafana/12.3.0'): Promise<Response> =>
-    fetch(
-      toUrl('/tempo/api/metrics/query_range', { q, start: range.from, end: range.to, step: '5m', exemplars: '0' }),
-      {
-        headers: { 'user-agent': userAgent },
-      },
-    );
-
   test.each([
-    ['Grafana/12.3.0', 'span.merchant', 1],
-    ['Grafana/12.3.0', 'name', 0],
-    ['curl/8', 'span.merchant', 0],
-  ])('for %s, a count by %s has %i warning series', async (userAgent, key, count) => {
-    const response = await fetchMetric(`{} | count_over_time() by (${key})`, userAgent);
-    const { series } = (await response.json()) as { series: { labels: { key: string }[] }[] };
-    expect(series.filter(({ labels }) => labels[0]?.key === 'warning')).toHaveLength(count);
-  });
-});
-
-test("Grafana's search results start with a warning if a cell is gone", async () => {
-  const cells = join(directory, 'gone.json');
-  const cell = { name: 'a', state: 'write', urls: [servers.get('a node')?.url] };
-  writeFileSync(
-    cells,
-    JSON.stringify({ cells: [cell, { name: 'old', state: 'gone', urls: [servers.get('a gateway')?.url] }] }),
-  );
-  const gateway = await TestGateway.start({ cells });
-  onTestFinished(() => gateway.stop());
-  const parameters = { q: '{ span.merchant = "m1" }', start: range.from, end: range.to };
-  expect(
-    await getJson(`${gateway.url}/tempo/api/search`, parameters, { 'user-agent': 'Grafana/12.3.0' }),
-  ).toMatchObject({
-    traces: [{ rootTraceName: expect.stringContaining('old') }, { rootServiceName: 'shop' }],
+    ['span.merchant', 400],
+    ['name', 200],
+  ])('a TraceQL count by %s has status %i', async (key, status) => {
+    const q = `{} | count_over_time() by (${key})`;
+    const parameters = { q, start: range.from, end: range.to, step: '5m', exemplars: '0' };
+    expect((await fetch(toUrl('/tempo/api/metrics/query_range', parameters))).status).toBe(status);
   });
 });

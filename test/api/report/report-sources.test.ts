@@ -17,7 +17,6 @@ const directory = createTestDirectory('report-sources', afterAll);
 const startMs = Date.now() - 1_000;
 /** The starts of two archived spans whose clocks were ahead. */
 const aheadMs = [startMs + 2 * dayMs, startMs + 400 * dayMs];
-const grafana = { 'user-agent': 'Go-http-client/1.1' };
 let node: TestNode;
 let cells: FederatedCells;
 let laterMs: number;
@@ -97,32 +96,6 @@ describe.each(['node', 'gateway'])('on a %s', (target) => {
       expect(page.traces.map(({ traceId }) => traceId)).toEqual(expected);
     }
   });
-
-  test("Grafana's plugin gets a row with a span, and a series with the grouping label, without a range", async () => {
-    const { traces } = await getJson<{ traces: object[] }>(`${getUrl()}/tempo/api/search`, { q: '{}' }, grafana);
-    expect(traces[0]).toMatchObject({
-      spanSets: [{ spans: [{ name: expect.stringContaining('only in the archive') }] }],
-    });
-    const q = '{} | count_over_time() by (resource.service.name)';
-    const { series } = await getJson<{ series: object[] }>(
-      `${getUrl()}/tempo/api/metrics/query_range`,
-      { q, step: '60s' },
-      grafana,
-    );
-    const value = { stringValue: expect.stringContaining('Incomplete') };
-    expect(series[0]).toMatchObject({
-      labels: [
-        { key: 'warning', value },
-        { key: 'resource.service.name', value },
-      ],
-    });
-  });
-});
-
-test("Grafana's metric fails if a cell is missing", async () => {
-  cells.downCells.add(1);
-  const url = `${cells.url}/tempo/api/metrics/query?q={} | rate()&consistency=stale`;
-  expect([(await fetch(url)).status, (await fetch(url, { headers: grafana })).status]).toEqual([200, 503]);
 });
 
 test('over HTTP/1.0, an incomplete export is an error', async () => {

@@ -1,7 +1,7 @@
 /** Traces that reach beyond the time range, or beyond the uint32 `durationMs` of Tempo's API. */
-import { describe, expect, onTestFinished, test } from 'vitest';
-import { hourMs } from '../../../src/common/units.ts';
-import { maxStraddlingCandidates } from '../../../src/query/traceql/find-traces.ts';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { dayMs, hourMs, minuteMs } from '../../../src/common/units.ts';
+import { FederatedCells } from '../../gateway/federation/federated-cells.ts';
 import { deriveTraceId, getJson, sendSpans, toNs } from '../../support/json-spans.ts';
 import { TestNode } from '../test-node.ts';
 
@@ -49,64 +49,50 @@ test('a search evaluates all spans of a trace that has one matching span in the 
   expect(await search(`${child} >> ${root}`)).toEqual([]);
 });
 
-describe('a search that leaves candidates untested', () => {
-  const endMs = Date.now() - 2 * hourMs;
-  const startMs = endMs - hourMs;
-  const timesMs = { before: startMs - hourMs, inside: startMs + 60_000, after: endMs + hourMs };
-  const createSpans = (name: string, place: keyof typeof timesMs, count: number) =>
-    Array.from({ length: count }, (_, index) => {
-      const startNs = toNs(timesMs[place] + index);
-      // The oldest span of each name belongs to the only trace that can match.
-      return { trace: index === 0 ? 'shared' : `${name} ${place} ${index}`, id: name, startNs, endNs: startNs + 1n };
-    });
-  /** Returns the gaps, followed by the root service of each row that Grafana gets. */
-  async function search(spans: ReturnType<typeof createSpans>, q: string, limit: number): Promise<(string | null)[]> {
-    const node = await TestNode.start();
-    onTestFinished(() => node.stop());
-    await sendSpans(node.url, spans);
-    const query = new URLSearchParams({
-      q,
-      limit: String(limit),
-      start: String(Math.floor(startMs / 1_000)),
-      end: String(Math.floor(endMs / 1_000)),
-    });
-    const response = await fetch(`${node.url}/tempo/api/search?${String(query)}`, {
-      headers: { 'user-agent': 'Grafana/12' },
-    });
-    const { traces } = (await response.json()) as { traces: { rootServiceName: string }[] };
-    return [response.headers.get('quorate-gaps'), ...traces.map(({ rootServiceName }) => rootServiceName)];
-  }
+describe('among many other traces', () => {
+  const endMs = Date.now() - 4 * dayMs;
+  const range = { start: String(Math.floor((endMs - hourMs) / 1_000)), end: String(Math.floor(endMs / 1_000)) };
+  const createSpan = (trace: string, id: string, offsetMs: number, parent?: string) => {
+    const startNs = toNs(endMs - 30 * minuteMs + offsetMs);
+    return { trace, id, ...(parent !== undefined && { parent }), startNs, endNs: startNs + 1n };
+  };
+  const offsetsMs = { near: -minuteMs, hours: -2 * hourMs, days: -3 * dayMs, later: 3 * dayMs };
+  let node: TestNode;
+  let cells: FederatedCells;
 
-  // The search reads one further candidate to find out whether there are more.
-  const many = maxStraddlingCandidates + 2;
-  const complete = [null, 'shop'];
-  const gap = ['not-searched; reason=sample', 'Incomplete result'];
-  const both = '{ name = "pipeline" } && { name = "deploy" }';
-  const either = '({ name = "pipeline" } || { name = "absent" }) && { name = "deploy" }';
+  beforeAll(async () => {
+    node = await TestNode.start();
+    await sendSpans(node.url, [
+      ...Object.entries(offsetsMs).flatMap(([trace, offsetMs]) => [
+        createSpan(trace, 'checkout', offsetMs),
+        createSpan(trace, 'pay', 0, 'checkout'),
+      ]),
+      ...Array.from({ length: 1_100 }, (_, n) => createSpan(`other ${n}`, 'pay', n + 1)),
+      ...Array.from({ length: 600 }, (_, n) => createSpan(`abandoned ${n}`, 'checkout', -2 * hourMs + n)),
+    ]);
+    cells = await FederatedCells.fromNodes([node]);
+  });
+  afterAll(() => cells.stop());
 
-  test.each([
-    { q: both, place: 'before', pipelines: many, deploys: maxStraddlingCandidates, limit: 2, expected: complete },
-    { q: both, place: 'before', pipelines: maxStraddlingCandidates, deploys: many, limit: 2, expected: complete },
-    { q: both, place: 'after', pipelines: 1, deploys: many, limit: 2, expected: complete },
-    { q: both, place: 'inside', pipelines: many, deploys: many, limit: 2, expected: complete },
-    { q: both, place: 'before', pipelines: many, deploys: many, limit: 2, expected: gap },
-    { q: both, place: 'after', pipelines: many, deploys: many, limit: 2, expected: gap },
-    { q: both, place: 'before', pipelines: many, deploys: many - 1, limit: 1, expected: complete },
-    { q: either, place: 'before', pipelines: many, deploys: many, limit: 2, expected: gap },
-  ] as const)(
-    '$q with $deploys deploys in the range, $pipelines pipelines $place it, and limit $limit returns $expected',
-    async ({ q, place, pipelines, deploys, limit, expected }) => {
-      const spans = [...createSpans('pipeline', place, pipelines), ...createSpans('deploy', 'inside', deploys)];
-      expect(await search(spans, q, limit)).toEqual(expected);
-    },
-  );
+  describe.each(['node', 'gateway'])('a %s', (target) => {
+    async function read<Body>(path: string, q: string): Promise<Body> {
+      const query = new URLSearchParams({ q, ...range });
+      const response = await fetch(`${(target === 'node' ? node : cells).url}/tempo/api/${path}?${String(query)}`);
+      expect([response.status, response.headers.get('quorate-gaps')]).toEqual([200, null]);
+      return (await response.json()) as Body;
+    }
 
-  test('is complete if a required spanset is rare, although the other is common everywhere', async () => {
-    const spans = [
-      ...createSpans('pipeline', 'inside', 1),
-      ...createSpans('deploy', 'inside', many),
-      ...createSpans('deploy', 'before', many).slice(1),
-    ];
-    expect(await search(spans, both, 2)).toEqual(complete);
+    test.each([
+      ['{ name = "checkout" } >> { name = "pay" }', 4],
+      ['{ name = "checkout" } && { name = "pay" }', 5],
+      ['{ name = "checkout" } &> { name = "pay" && duration * 2 > 0 }', 5],
+      ['{ name = "pay" } << { name = "checkout" }', 1],
+    ])('tests %s on whole traces, and counts %i spans', async (q, value) => {
+      expect(await read('metrics/query', `${q} | count_over_time()`)).toMatchObject({ series: [{ value }] });
+      const { traces } = await read<{ traces: { traceID: string }[] }>('search', q);
+      expect(traces.map(({ traceID }) => traceID.padStart(32, '0')).toSorted()).toEqual(
+        Object.keys(offsetsMs).map(deriveTraceId).toSorted(),
+      );
+    });
   });
 });

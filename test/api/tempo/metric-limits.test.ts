@@ -67,18 +67,11 @@ describe.for(targets)('on a %s', (target) => {
   });
 
   test.for([
-    [{}, 10],
-    [{ step: '5' }, Math.ceil(500 / 121)],
-  ] as const)('a response with the parameters %j keeps the %i largest series', async ([parameters, count]) => {
-    overrideLimits({ statisticsSeriesMax: 10, statisticsPointsMax: 500 });
-    const { values, seriesCount, status, message, headers } = await client.query(target, byUser, parameters);
-    expect([seriesCount, values['zoe'], status, headers.get('quorate-more')]).toEqual([
-      count,
-      600,
-      'PARTIAL',
-      'series',
-    ]);
-    expect(message).toContain('largest');
+    [{}, { statisticsSeriesMax: 10 }],
+    [{ step: '5' }, { statisticsPointsMax: 500 }],
+  ] as const)('a response with the parameters %j fails if it exceeds %j', async ([parameters, overrides]) => {
+    overrideLimits(overrides);
+    await expect(client.query(target, byUser, parameters)).rejects.toThrow(/use topk.*400/);
   });
 
   test('the limit keeps all buckets of a histogram', async () => {
@@ -87,14 +80,18 @@ describe.for(targets)('on a %s', (target) => {
     expect([seriesCount, status]).toEqual([7, undefined]);
   });
 
-  test.for([
-    [`${byUser} | topk(1)`, { metricPointsMax: 100 }, 'too many series'],
-    [`(${byUser} | topk(1)) * (${odd} | rate())`, { metricPointsMax: 100 }, 'too many series'],
-    [`${odd} | compare({ span.rank = 1 })`, { statisticsPointsMax: 1 }, 'distinct values'],
-  ] as const)('%s is marked as partial with the limits %j', async ([q, overrides, reason]) => {
-    overrideLimits(overrides);
-    const { status, message } = await client.query(target, q, { step: '10' });
-    expect([status, message]).toEqual(['PARTIAL', expect.stringContaining(reason)]);
+  test.for([`${byUser} | topk(1)`, `(${byUser} | topk(1)) * (${odd} | rate())`])(
+    '%s fails if it cannot count all spans',
+    async (q) => {
+      overrideLimits({ metricPointsMax: 100 });
+      await expect(client.query(target, q, { step: '10' })).rejects.toThrow(/too many series.*400/);
+    },
+  );
+
+  test('a comparison with too many values is marked as partial', async () => {
+    overrideLimits({ statisticsPointsMax: 1 });
+    const { status, message } = await client.query(target, `${odd} | compare({ span.rank = 1 })`, { step: '10' });
+    expect([status, message]).toEqual(['PARTIAL', expect.stringContaining('distinct values')]);
   });
 
   test.for([`${odd} | rate() by (span.a, span.b)`, `(${odd} | rate() by (span.a, span.b)) * 2`])(
@@ -146,9 +143,8 @@ test('a sampled compare() is marked as partial', async () => {
   expect([status, message]).toEqual(['PARTIAL', expect.stringContaining('sample')]);
 });
 
-test('a stale read is marked as partial if a cell is down', async () => {
+test('a stale metric fails if a cell is down', async () => {
   client.cells.downCells.add(1);
   onTestFinished(() => client.cells.downCells.clear());
-  const { status, message } = await client.query('gateway', '{} | rate()', { consistency: 'stale' });
-  expect([status, message]).toEqual(['PARTIAL', expect.stringContaining('unavailable')]);
+  await expect(client.query('gateway', '{} | rate()', { consistency: 'stale' })).rejects.toThrow(/unavailable.*503/);
 });

@@ -56,7 +56,6 @@ const otherPaths = [
   `/tempo/api/v2/traces/${traceId}`,
   '/tempo/api/search',
   '/tempo/api/v2/search/tags',
-  metricPath,
   '/api/v1/traces/histogram?q=!{error}',
   '/jaeger/api/services',
   `/jaeger/api/traces?traceID=${traceId}`,
@@ -82,6 +81,10 @@ test.each([...readRoutes.map(toPath), ...otherPaths])(
   },
 );
 
+test('a TraceQL metric fails, because its values would be too low', async () => {
+  expect((await fetch(gateway.url + metricPath)).status).toBe(503);
+});
+
 test('every read route declares the header', () => {
   expect(readRoutes.filter(({ response }) => response.headers?.['Quorate-Gaps'] === undefined).map(toPath)).toEqual([]);
 });
@@ -106,12 +109,9 @@ test('half of a trace is marked, and so is a trace that is not found', async () 
   }
 });
 
-test.each(['/api/v1/aggregate', metricPath, `/jaeger/api/traces/${traceId}`])(
-  '%s also warns in its body',
-  async (path) => {
-    expect(await (await fetch(gateway.url + path)).text()).toContain('cell old was skipped');
-  },
-);
+test.each(['/api/v1/aggregate', `/jaeger/api/traces/${traceId}`])('%s also warns in its body', async (path) => {
+  expect(await (await fetch(gateway.url + path)).text()).toContain('cell old was skipped');
+});
 
 test('a WebSocket handshake reports the cell', async () => {
   const socket = new WebSocket(`${gateway.url}/api/v1/tail`);

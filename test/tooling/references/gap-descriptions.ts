@@ -147,7 +147,7 @@ export const readGapDescriptions: ReadGapDescriptions = {
     example: { kind: 'not-searched', reason: 'sample' },
     absentFrom: ['lookups'],
     meaning:
-      'A list, statistic or metric is based on a sample of the spans, or a [TraceQL search](grafana.md#related-spans-outside-the-time-range) tested only some of the traces that reach beyond its range.',
+      'A list, statistic or metric is based on a sample of the spans, or a [TraceQL search](grafana.md#related-spans) of the archive tested only some of the traces that reach beyond its range.',
     remedy: 'Narrow the time range, if the route accepts one.',
   },
   time: {

@@ -141,7 +141,7 @@ A count that may include [resent spans](integrations.md#duplicate-exports) lacks
 | \`summarisedFrom\` (in ms), \`searchedTo\` (in ns) | Statistics | The time from which the results are complete, or \`null\` if they are complete for the whole time range. |
 | \`isApproximate\` | Each measure of an aggregation | The value is [estimated](explore.md#measures) or [uncertain](explore.md#uncertain-values), or may include resent spans. |
 | \`Quorate-Repeated\` | The metrics of the [Tempo](grafana.md) and [Jaeger](integrations.md#jaeger) APIs | The number of spans that may have been counted twice. |
-| \`Quorate-More: series\` | TraceQL metrics | Series were omitted because of a [limit](grafana.md#partial-and-estimated-results). The response also has the gap \`not-searched; reason=limit\`. |
+| \`Quorate-More: series\` | TraceQL's \`compare()\` | Values were omitted because of a [limit](grafana.md#partial-and-estimated-results). The response also has the gap \`not-searched; reason=limit\`. |
 
 ## Deletion gaps
 
