@@ -3,7 +3,7 @@
  * always releases the reserved memory.
  */
 import { describe, expect, test } from 'vitest';
-import { type Acknowledgement, IngestPipeline } from '../../../src/api/otlp/ingest-pipeline.ts';
+import { type ClientAcknowledgement, IngestPipeline } from '../../../src/api/otlp/ingest-pipeline.ts';
 import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { limits } from '../../../src/common/limits.ts';
@@ -42,7 +42,10 @@ function setUp({ admissionError = null }: { admissionError?: QuorateError | null
     })(),
   });
   const client = { address: '10.0.0.7', userAgent: 'OTel-Test/1' };
-  const ingest = (encoding: 'protobuf' | 'json', requestBody: ReturnType<typeof body>): Promise<Acknowledgement> =>
+  const ingest = (
+    encoding: 'protobuf' | 'json',
+    requestBody: ReturnType<typeof body>,
+  ): Promise<ClientAcknowledgement> =>
     ingestPipeline.ingest({ protocol: 'http', encoding, body: requestBody, client, principal: { quota: null } });
   return { ingestPipeline, ingest, written, warnings, metrics, body, reads: () => reads };
 }
@@ -69,7 +72,7 @@ test.each([
   ['log records', { signal: 'logs' }],
   ['Zipkin spans', { translate: async () => Promise.reject(new Error('not admitted')) }],
 ] as const)('reports %s that can never fit in the memory budget as too large', async (_, format) => {
-  const write = async (): Promise<Acknowledgement> => ({ mode: 'cp', rejectedSpans: 0, message: '' });
+  const write = async (): Promise<ClientAcknowledgement> => ({ mode: 'cp', rejectedSpans: 0, message: '' });
   const ingestPipeline = new IngestPipeline({
     tenants: { admitExport: () => null },
     store: { getAdmissionError: () => null, write, writeLogs: write },
