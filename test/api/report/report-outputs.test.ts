@@ -67,14 +67,14 @@ describe.each(['node', 'gateway'] as const)('on a %s', (target) => {
       fetchExport(getUrl(), 'spans', { q: 'service:pay', column: name, ...parameters }),
     ]);
 
-  test.each([
+  test.each<[Record<string, string | number>, RegExp[]]>([
     [{ from: '2025-06-01T02:00', to: '2025-06-02 02:00:00', timeZone: 'Europe/Berlin' }, []],
     [{ from: '2025-06-01T00:00Z', to: '2025-06-02T02:00+02:00', timeZone: 'Europe/Berlin' }, []],
     [{ from: '2025-06-01', to: '2025-06-02', timeZone: 'UTC' }, []],
     [{ ...day, timeZone: 'PST' }, [/PST.*America\/Los_Angeles/]],
     [{ ...day, timeZone: 'CET' }, []],
   ])('every report states the scope of %j, and warns about a doubtful zone', async (parameters, patterns) => {
-    const scope = { fromMs: day.from, toMs: day.to, step: null, timeZone: parameters.timeZone };
+    const scope = { fromMs: day.from, toMs: day.to, step: null, timeZone: parameters['timeZone'] };
     for (const report of await readReports(parameters))
       expect(report).toMatchObject({
         scope,

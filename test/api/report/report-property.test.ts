@@ -259,10 +259,10 @@ describe.each(sources)(`from $name (SEED=${testSeed})`, ({ getUrl, draws, parame
     });
 
     test(`the groups in JSON, in steps of ${stepMs} ms`, async () => {
-      const step = stepMs * maxSteps >= toMs - fromMs ? stepMs : 'auto';
-      const response = await fetchAggregate(getUrl(), { ...request, ...grouping, step, limit: 20 });
+      const requestedStep = stepMs * maxSteps >= toMs - fromMs ? stepMs : 'auto';
+      const response = await fetchAggregate(getUrl(), { ...request, ...grouping, step: requestedStep, limit: 20 });
       const usedStepMs = response.stepMs as number;
-      expect(['auto', usedStepMs]).toContain(step);
+      expect(['auto', usedStepMs]).toContain(requestedStep);
       const rows = [...response.groups, ...(response.others === null ? [] : [response.others])].flatMap(
         ({ series: [counts = [], sums = []] = [] }) =>
           counts.map(

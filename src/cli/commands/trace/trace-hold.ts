@@ -57,7 +57,7 @@ export const traceHold = defineClientCommand({
   args: traceIdArgs,
   settings: holdSettings,
   run: ({ url, ticket, 'ids-file': idsPath }, argv) =>
-    changeHolds({ url, idsPath, argv, outcome: 'held' }, async (traceId) => {
+    changeHolds({ idsPath, argv, outcome: 'held' }, async (traceId) => {
       const notFoundMessage = formatTraceNotFound(traceId);
       const holds = await requestHolds(url, holdsPath, { body: { traceId, ticket }, notFoundMessage });
       process.stdout.write(`Trace ${traceId}${describeTenant(holds)} is held for ${formatTickets(holds)}.\n`);
@@ -70,7 +70,7 @@ export const traceRelease = defineClientCommand({
   args: traceIdArgs,
   settings: releaseSettings,
   run: ({ url, ticket, 'ids-file': idsPath }, argv) =>
-    changeHolds({ url, idsPath, argv, outcome: 'released' }, async (traceId) => {
+    changeHolds({ idsPath, argv, outcome: 'released' }, async (traceId) => {
       const query = ticket === null ? '' : `?ticket=${encodeURIComponent(ticket)}`;
       const remainingHolds = await requestHolds(url, `${holdsPath}/${traceId}${query}`, {
         method: 'DELETE',
@@ -102,7 +102,6 @@ export const traceHolds = defineClientCommand({
 });
 
 interface HoldChange {
-  readonly url: string;
   readonly idsPath: string | null;
   readonly argv: Readonly<Record<string, unknown>>;
   readonly outcome: 'held' | 'released';
@@ -110,7 +109,7 @@ interface HoldChange {
 
 /** A trace that the server rejects does not keep the others of a list from being held, but fails the command. */
 async function changeHolds(
-  { url, idsPath, argv, outcome }: HoldChange,
+  { idsPath, argv, outcome }: HoldChange,
   change: (traceId: string) => Promise<void>,
 ): Promise<void> {
   if ((typeof argv['trace-id'] === 'string') === (idsPath !== null))
