@@ -10,7 +10,9 @@ import type { SpanFields } from '../../otlp/span-fields.ts';
 import { joinTraces } from '../../query/join/trace-join.ts';
 import { getPrimarySpanCondition } from '../../query/language/query-rewrites.ts';
 import type { SpanCondition } from '../../query/language/query.ts';
+import { toRecordCondition } from '../../query/language/record-condition.ts';
 import type { ReadView, ScanWindow } from '../../query/read-view.ts';
+import { scanOrphans } from '../../query/records/orphan-scan.ts';
 import { scanSpans, SpanScan } from '../../query/scan/span-scan.ts';
 import type { ColumnSink } from '../../query/scan/span-sink.ts';
 import type { SpanVisitor } from '../../query/spans/span-slice.ts';
@@ -77,9 +79,29 @@ export async function evaluateLateTriggers(
     gaps: [...result.gaps, { kind: 'not-searched', reason: 'time' }],
   });
   let matches: ReadonlySet<string> | null = null;
+  const loadMatches = async (): Promise<ReadonlySet<string>> =>
+    (matches ??= await findMatches(rule, view, time, result.gaps));
   const addFiring = ([traceId, startMs]: Trigger): void => {
     if (matches?.has(traceId) === true)
       result.firings.set(traceId, Math.min(startMs, result.firings.get(traceId) ?? Infinity));
+  };
+  /** Resolves with false if the time runs out. */
+  const visitWindow = async (scan: SpanScan, window: ScanWindow): Promise<boolean> => {
+    const blocks = (await scan.findCandidates(window)).filter(({ index }) => index > afterIndex);
+    for (let start = 0; start < blocks.length; start += blocksPerVisit) {
+      if (getRemainingMs() <= 0) return false;
+      const triggers: Trigger[] = [];
+      await scan.visit(blocks.slice(start, start + blocksPerVisit), (_, bytes, fields, arrivalMs = Infinity) => {
+        if (arrivalMs > Number(fields.endNs / nsPerMs) + delayMs) triggers.push(toTrigger(bytes, fields));
+      });
+      if (triggers.length > 0) await loadMatches();
+      result.count += triggers.length;
+      for (const trigger of triggers) {
+        result.lastStartMs = Math.max(result.lastStartMs, trigger[1]);
+        addFiring(trigger);
+      }
+    }
+    return true;
   };
   /** The windows whose short triggers are all late, so that columns can count them. */
   const importedWindows: ScanWindow[] = [];
@@ -90,21 +112,15 @@ export async function evaluateLateTriggers(
     const firstArrivalMs = windows[position - 1]?.timeMs ?? 0;
     const isImported = Number(boundNs / nsPerMs) + shortSpanMs + delayMs < firstArrivalMs;
     if (isImported) importedWindows.push(window);
-    const scan = isImported ? scans.long : scans.all;
-    const blocks = (await scan.findCandidates(window)).filter(({ index }) => index > afterIndex);
-    for (let start = 0; start < blocks.length; start += blocksPerVisit) {
-      if (getRemainingMs() <= 0) return timedOut();
-      const triggers: Trigger[] = [];
-      await scan.visit(blocks.slice(start, start + blocksPerVisit), (_, bytes, fields, arrivalMs = Infinity) => {
-        if (arrivalMs > Number(fields.endNs / nsPerMs) + delayMs) triggers.push(toTrigger(bytes, fields));
-      });
-      if (triggers.length > 0) matches ??= await findMatches(rule, view, time, result.gaps);
-      result.count += triggers.length;
-      for (const trigger of triggers) {
-        result.lastStartMs = Math.max(result.lastStartMs, trigger[1]);
-        addFiring(trigger);
-      }
-    }
+    if (!(await visitWindow(isImported ? scans.long : scans.all, window))) return timedOut();
+  }
+  // A log record is a trigger too, and may have no span that stands for it.
+  const records = toRecordCondition(condition);
+  if (records !== null) {
+    const scan = new SpanScan(view, records, time, { contents: 'records' });
+    for (const window of log.listWindows('records', afterIndex, log.lastIndex))
+      if (getStartUpperBound(window.times, time, 'records') !== null && !(await visitWindow(scan, window)))
+        return timedOut();
   }
   if (importedWindows.length === 0) return result;
   const selection = { condition: withDuration('<='), time, isDistinct: true, keepsVersions: true };
@@ -128,11 +144,11 @@ export async function evaluateLateTriggers(
   const addSpan: SpanVisitor = (_scope, _bytes, { startNs }) =>
     void addTally({ count: 1, lastStartNs: Number(startNs) });
   if ((await scanSpans(selection, importedView, { columns, addSpan })).searchedToNs !== null) return timedOut();
-  if (result.count > 0) matches ??= await findMatches(rule, view, time, result.gaps);
-  if (matches === null || matches.size === 0) return result;
+  const matchingIds = result.count > 0 ? await loadMatches() : new Set<string>();
+  if (matchingIds.size === 0) return result;
   // Few traces match, so their blocks are looked up.
   const indexes = new Set<LogIndex>();
-  for (const traceId of matches) {
+  for (const traceId of matchingIds) {
     if (getRemainingMs() <= 0) return timedOut();
     for (const { index } of await view.findBlocks(Buffer.from(traceId, 'hex'))) indexes.add(index);
   }
@@ -163,7 +179,11 @@ async function findMatches(
       for (const row of rows) add(table.ids.getId(row));
     },
   });
-  gaps.push(...end.gaps);
+  const orphans = { traces, scannedTraces: traces, time, measuredRecords: undefined };
+  const orphanGaps = await scanOrphans(view, orphans, ({ span: [, bytes, { traceIdOffset }], isFound }) => {
+    if (isFound) add(bytes.subarray(traceIdOffset, traceIdOffset + traceIdBytes));
+  });
+  gaps.push(...end.gaps, ...orphanGaps);
   if (end.searchedToNs !== null) gaps.push({ kind: 'not-searched', reason: 'time' });
   return traceIds;
 }

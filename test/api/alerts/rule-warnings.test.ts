@@ -157,7 +157,7 @@ test.for([
   [{ redact: 'password' }, { query: 'text:timeout' }, 'all text'],
   [{ redact: 'password' }, { query: 'user.id=7' }, null],
   [hashing, { query: 'user.id=0123456789abcdef cents=*', threshold: 'distinct(user.id) > 5' }, null],
-  [{ 'redact-cards': true }, { query: String.raw`card=/\d{16}/` }, '--redact-cards'],
+  [{ 'redact-cards': true }, { query: String.raw`card=/no \d{16}/` }, '--redact-cards'],
   [{ 'redact-cards': true }, { query: 'text:4111111111111111' }, '--redact-cards'],
   [{ 'redact-cards': true }, { query: 'cents>1000 order=4711' }, null],
   [prompts, { query: 'said:refund' }, 'all text'],

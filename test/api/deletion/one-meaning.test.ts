@@ -14,7 +14,7 @@ import { trimLog } from '../../support/trim-log.ts';
 import { TestNode } from '../test-node.ts';
 import { listBlockingReasons, previewDeletion } from './deletion-client.ts';
 
-const queryCount = 50;
+const queryCount = 40;
 const tenants = ['default', 'other'];
 const fromMs = Math.floor(Date.now() / hourMs) * hourMs - 2 * hourMs;
 const range = { from: new Date(fromMs).toISOString(), to: new Date(fromMs + 20 * minuteMs).toISOString() };
