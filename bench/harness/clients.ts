@@ -28,8 +28,9 @@ export async function sendChecked(
   request: Omit<HttpRequest, 'timeoutMs'>,
   timeoutMs = 600_000,
 ): Promise<BufferedResponse> {
-  // On a node with tenants, a read without the header would cover all of them.
-  const headers = { 'x-scope-orgid': 'default', ...request.headers };
+  // Under --tenant-header, a read without the header would cover all tenants. A token selects its own.
+  const hasToken = request.headers?.['authorization'] !== undefined;
+  const headers = { ...(!hasToken && { 'x-scope-orgid': 'default' }), ...request.headers };
   const response = await client.send({ ...request, headers, timeoutMs });
   if (response.status !== 200) throw new Error(`${request.path} returned ${response.status}: ${String(response.body)}`);
   return response;
