@@ -244,10 +244,11 @@ export class SearchService {
       try {
         const state = await this.#createArchiveState();
         const remote = this.#createArchiveSource(criteria.traces, state, { snapshot: opened.snapshot, signal });
-        const result: Result & Partial<Freshness> = await read({ ...opened.view, ...remote });
+        const partialTraces = new PartialTraceFilter(toExpirySource(state));
+        const result: Result & Partial<Freshness> = await read({ ...opened.view, ...remote, partialTraces });
         const faultGaps = await this.#checkArchiveSearch(state, context, opened, { ...criteria, searchedToNs: null });
         const rangeGaps = this.#archiveDeps.coverage.findGaps({ ...criteria, files: state.files });
-        return { ...result, gaps: mergeGaps(result.gaps ?? [], rangeGaps, faultGaps) };
+        return { ...result, gaps: mergeGaps(result.gaps ?? [], rangeGaps, partialTraces.gaps, faultGaps) };
       } finally {
         cancelTimer();
         opened.release();

@@ -1,8 +1,8 @@
 /** Tests how the web UI offers the archive, and marks the time that the log lacks. */
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { TestNode } from '../api/test-node.ts';
-import { startArchivedNode, writeFakeDuckDb } from '../support/archived-node.ts';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { TestNode } from '../api/test-node.ts';
+import { restartWithArchiveOnly, startArchivedNode, writeFakeDuckDb } from '../support/archived-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { tearDown } from './fixtures.ts';
@@ -26,7 +26,7 @@ test.each([1_280, 360])(
   async (width) => {
     const page = await browser.open(`${node.url}/ui/?q=service:small`, 'light', { width, height: 740 });
     const button = page.getByRole('button', { name: 'Search the archive' });
-    await button.waitFor();
+    await page.getByText('This reads at most').waitFor();
     const hint = await page.locator('p', { has: button }).innerText();
     expect(hint).toMatch(/Search the archive\sThis reads at most [\d.]+ KB in 1 file\./);
     expect(await page.evaluate('document.documentElement.scrollWidth <= innerWidth')).toBe(true);
@@ -50,15 +50,21 @@ test('a story without a start offers the archive', async () => {
 });
 
 test('the overview pages hatch the time that the log lacks', async () => {
-  const startNs = toNs(Date.now());
-  await sendSpans(node.url, [{ trace: 'new', id: 'new', service: 'shop', startNs, endNs: startNs + 1_000_000n }]);
-  const page = await browser.open(`${node.url}/ui/services`);
-  const sparkline = page.locator('.small-line').first();
-  await sparkline.waitFor();
-  const size = await page.evaluate("getComputedStyle(document.querySelector('.small-line')).backgroundSize");
-  expect(Number.parseFloat(String(size))).toBeGreaterThan(50);
-  await page.goto(`${node.url}/ui/?q=service:shop`);
-  await page.getByText(/The hatched time before .* expired from the log/).waitFor();
+  const options = { archive: { location: join(directory, 'recent'), everyMs: 1_000, keep: [], duckdb: null } };
+  const send = ({ url }: TestNode, trace: string, startMs: number) =>
+    sendSpans(url, [{ trace, id: trace, service: 'shop', startNs: toNs(startMs), endNs: toNs(startMs + 1) }]);
+  let shop = await TestNode.start(options);
+  await send(shop, 'archived', Date.now() - 600_000);
+  shop = await restartWithArchiveOnly(shop, options, 1);
+  onTestFinished(() => shop.stop());
+  await send(shop, 'new', Date.now());
+  const page = await browser.open(`${shop.url}/ui/services`);
+  const getHatchedPercent = async (): Promise<number> =>
+    Number.parseFloat(await page.evaluate("getComputedStyle(document.querySelector('.small-line')).backgroundSize"));
+  await page.locator('.small-line').first().waitFor();
+  await expect.poll(getHatchedPercent).toBeGreaterThan(50);
+  await page.goto(`${shop.url}/ui/?q=service:shop`);
+  await page.getByText(/was not fully searched, because spans have expired from the log/).waitFor();
   await page.close();
 });
 
