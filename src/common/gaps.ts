@@ -79,7 +79,6 @@ export function findLogRange(gaps: readonly Gap[]): LogRange | null {
 
 /** For example, `from 2027-01-03T12:00:00Z on`. */
 export function formatLogRange({ logFromMs, logToMs }: LogRange): string {
-  // oxlint-disable-next-line no-restricted-globals -- Formats a time without reading the clock.
   const format = (ms: number): string => new Date(ms).toISOString().replace('.000', '');
   return `from ${format(logFromMs)} ${logToMs === undefined ? 'on' : `to ${format(logToMs)}`}`;
 }

@@ -105,6 +105,8 @@ const archiveReads: readonly (readonly [string, Query, string])[] = [
   ['/zipkin/api/v2/traces', (fromMs) => `serviceName=retired&lookback=${nowMs - fromMs}`, deriveTraceId('eve')],
 ];
 
+const toRequest = ([path, query]: (typeof archiveReads)[number]): readonly [string, Query] => [path, query];
+
 /** The reads that the archive cannot answer. */
 const refusedReads: readonly (readonly [string, Query])[] = [
   ['/api/v1/aggregate', native('q={service:Payment} {amount>1}')],
@@ -180,7 +182,7 @@ describe.each(['node', 'gateway'])('on a %s', (target) => {
     },
   );
 
-  test.each([...refusedReads, ...archiveReads.filter(isRefused)])(
+  test.each([...refusedReads, ...archiveReads.filter(isRefused).map(toRequest)])(
     '%s fails if it cannot read the archive, and names a start that works (%#)',
     async (path, query) => {
       expect(await read(path, query(oldMs))).toMatchObject({ status: 400, text: expect.stringContaining(logStart) });
@@ -190,7 +192,7 @@ describe.each(['node', 'gateway'])('on a %s', (target) => {
     },
   );
 
-  test.each([...archiveReads, ...refusedReads].filter(([path]) => path.startsWith('/api/')))(
+  test.each([...archiveReads.map(toRequest), ...refusedReads].filter(([path]) => path.startsWith('/api/')))(
     '%s reads only the log with archive=false, and reports the gap (%#)',
     async (path, query) => {
       const { status, gaps, text } = await read(path, `${query(oldMs)}&archive=false`, {

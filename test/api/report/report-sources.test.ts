@@ -46,10 +46,15 @@ describe.each(['node', 'gateway'])('on a %s', (target) => {
   const getUrl = (): string => (target === 'node' ? node : cells).url;
 
   test.each(['aggregate', 'groups', 'traces', 'traces/histogram', 'export/spans', 'export/groups'])(
-    '/%s with archive=false reports exactly the ranges of which the archive has spans',
+    'a read of /%s from the log reports exactly the ranges of which the archive has spans',
     async (path) => {
       const readGaps = async (from: number): Promise<string | null> => {
-        const parameters = { from, to: from + hourMs, archive: 'false', ...(path === 'groups' && { by: 'service' }) };
+        const parameters = {
+          from,
+          to: from + hourMs,
+          ...(path !== 'traces/histogram' && { archive: 'false' }),
+          ...(path === 'groups' && { by: 'service' }),
+        };
         const response = await fetch(buildUrl(getUrl(), path, parameters), {
           headers: { accept: path.startsWith('export') ? 'application/x-ndjson' : '*/*' },
         });
