@@ -27,6 +27,7 @@ import {
   type MemberRequest,
   type SocketResponse,
 } from './member.ts';
+import { runsPreviousRelease } from './member-release.ts';
 import { RetryBudget } from './retry-budget.ts';
 import { minuteMs } from '../common/units.ts';
 
@@ -188,8 +189,8 @@ export class Cell {
   }
 
   /** Whether any member runs release 1.2.0. */
-  get runsPreviousRelease(): boolean {
-    return this.members.some(({ version }) => version?.startsWith('1.') === true);
+  async runsPreviousRelease(): Promise<boolean> {
+    return (await Promise.all(this.members.map(runsPreviousRelease))).includes(true);
   }
 
   /** Predicts from the last probes whether the archive has spans from this time on that the log lacks. */

@@ -17,7 +17,7 @@ export interface CellTarget {
   /** Absent for a member. See `Cell.mayHaveArchivedSince`. */
   readonly mayHaveArchivedSince?: (fromMs: number) => boolean;
   /** Absent for a member. See `Cell.runsPreviousRelease`. */
-  readonly runsPreviousRelease?: boolean;
+  readonly runsPreviousRelease?: () => Promise<boolean>;
   readonly request: (request: CellRequest & { readonly headers: UpstreamHeaders }) => Promise<MemberResponse>;
 }
 

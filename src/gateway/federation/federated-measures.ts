@@ -61,10 +61,7 @@ export async function tabulateCells(
   const plan = planMeasures(query);
   if (includesArchive) requireArchiveSupport(query.traces, needsWholeTraces(plan));
   const isDivisible = hasOnlySpanConditions(query.traces) && !needsWholeTraces(plan);
-  const mayMissOrphans =
-    isDivisible &&
-    options.cells().some(({ runsPreviousRelease }) => runsPreviousRelease) &&
-    (await mayNeedRecords(searches, consistency, query));
+  const mayMissOrphans = isDivisible && (await mayOmitOrphans(options, searches, consistency, query));
   const memory = options.memoryBudget.open();
   if (isDivisible && !mayMissOrphans) {
     const visitedRecords = selectMeasuredRecords(plan);
@@ -106,13 +103,16 @@ export async function tabulateCells(
  * A cell of release 1.2.0 omits the log records without a span, so the gateway must measure them in a join. Rejects
  * with `unavailable` if they may be in an archive, which a join does not read.
  */
-async function mayNeedRecords(
+async function mayOmitOrphans(
+  options: MeasureOptions,
   searches: Pick<FederatedSearchService, 'withSearchView'>,
   consistency: Consistency | null,
   query: MeasureQuery,
 ): Promise<boolean> {
   const condition = selectOrphanRecords(toOrphanSelection(query, planMeasures(query)));
   if (condition === null) return false;
+  const verdicts = await Promise.all(options.cells().map(async (cell) => cell.runsPreviousRelease?.()));
+  if (!verdicts.includes(true)) return false;
   if (query.includesArchive === true)
     throw new QuorateError(
       'unavailable',

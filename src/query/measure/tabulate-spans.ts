@@ -23,7 +23,7 @@ import { listStepStartsMs } from '../time/step-grid.ts';
 import { computeCoveringStepMs, createStepsWithin } from '../time/time-steps.ts';
 import type { SearchOptions } from '../search/search.ts';
 import { estimateScanBytes } from '../traceql/metrics.ts';
-import { widenQuery } from './amounts/amount-conditions.ts';
+import { keepAmountConditions, widenQuery } from './amounts/amount-conditions.ts';
 import { caveats, createHashDescriber, toOmittedRecordsCaveat } from './caveats.ts';
 import { canMeasureRollups, MeasureAggregator } from './measure-aggregator.ts';
 import {
@@ -100,7 +100,7 @@ export function toOrphanSelection({ traces, time }: MeasureQuery, plan: MeasureP
 
 function addOrphans(view: SearchOptions, query: MeasureQuery, table: MeasureTable): Promise<readonly Gap[]> {
   const roots = createRootValues(table);
-  const condition = getPrimarySpanCondition(query.traces);
+  const condition = keepAmountConditions(getPrimarySpanCondition(query.traces));
   let measurer: SpanMeasurer | undefined;
   return scanOrphans(markOmittedRecords(view, table), { ...toOrphanSelection(query, table.plan), roots }, (orphan) =>
     (measurer ??= new SpanMeasurer(table, { condition, readRoot: roots?.read })).addOrphan(orphan),

@@ -90,6 +90,14 @@ function keepOriginTests(condition: SpanCondition): SpanCondition {
   return ['service', 'version', 'tenant', 'trace-id'].includes(kind) ? condition : everySpan;
 }
 
+/** A placeholder has no parent and lasts no time, but that says nothing about the missing span. */
+function failUnknownTests(condition: SpanCondition): SpanCondition {
+  if (condition.kind === 'and' || condition.kind === 'or')
+    return { ...condition, operands: condition.operands.map(failUnknownTests) };
+  if (condition.kind === 'not') return { ...condition, operands: failUnknownTests(condition.operands) };
+  return condition.kind === 'root' || condition.kind === 'duration' ? { kind: 'or', operands: [] } : condition;
+}
+
 /** Returns what the trace of an orphan must meet besides the primary condition, or null if that is all. */
 function omitPrimaryGroup(traces: TraceCondition): TraceCondition | null {
   if (hasOnlySpanConditions(traces)) return null;
@@ -125,7 +133,7 @@ class OrphanScan {
     this.#otherGroups = omitPrimaryGroup(selection.traces);
     this.#matchers = {
       relevant: compileSpanCondition(records),
-      scanned: compileSpanCondition(scanned),
+      scanned: compileSpanCondition(failUnknownTests(scanned)),
       found: compileSpanCondition(getPrimarySpanCondition(selection.traces)),
     };
   }
@@ -208,10 +216,13 @@ class OrphanScan {
       const bytes = registerJoinedSpan(toPlaceholder(record));
       const sentScope = this.#sentScopes.getOrInsertComputed(scope, withoutRecordMarker);
       fields.read(bytes, 0, bytes.length);
-      if (relevant.forScope(scope).matches(bytes, fields) && scanned.forScope(sentScope).matches(bytes, fields)) {
-        const isFound = found.forScope(scope).matches(bytes, fields);
+      const isFound = found.forScope(scope).matches(bytes, fields);
+      // Only a record scope requires the content of the record to meet a part of the condition.
+      if (
+        relevant.forScope(scope).matches(bytes, fields) &&
+        (isFound || scanned.forScope(sentScope).matches(bytes, fields))
+      )
         this.#visit({ span: [sentScope, bytes, fields], record, isFound, ordinal });
-      }
       yield;
     }
   }

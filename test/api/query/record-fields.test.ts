@@ -126,9 +126,8 @@ async function countGroups(by: string, q = ''): Promise<Record<string, number>> 
   return Object.fromEntries(groups.map(({ value, calls }) => [value, sumCounts(calls)]));
 }
 
-test.for(queries)('a count of %s includes the spans of [%s]', async ([q, traces]) => {
-  const spanCount = traces.split(' ').filter((trace) => tracesWithSpans.includes(trace)).length;
-  expect((await countGroups('service', q))['shop'] ?? 0).toBe(spanCount);
+test.for(queries)('a count of %s includes the spans, and the records without one, of [%s]', async ([q, traces]) => {
+  expect((await countGroups('service', q))['shop'] ?? 0).toBe(traces.split(' ').filter(Boolean).length);
 });
 
 test.for([

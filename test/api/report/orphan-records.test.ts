@@ -82,6 +82,8 @@ describe.each([
 
   test.each<[AggregateParameters, string[]]>([
     [{ q: 'service:pay', measure: ['count', 'sum(cents)', 'distinct(user)'] }, ['2,1130,2']],
+    [{ q: 'root', measure: 'sum(cents)' }, ['30']],
+    [{ q: '-quorate.placeholder=true', measure: 'sum(cents)' }, ['30']],
     [{ q: 'service:other', measure: 'sum(cents)' }, ['']],
     [{ measure: 'sum(cents)', by: 'currency' }, ['(not set),10', 'EUR,120', 'JPY,200', 'USD,800']],
     [{ q: 'currency!=JPY', measure: 'sum(cents)' }, ['920']],
@@ -126,6 +128,22 @@ test('records that exceed the memory are matched in parts of the time range', as
   onTestFinished(() => void vi.restoreAllMocks());
   const { table } = await fetchExport(node.url, 'spans', { ...day, column: 'cents' });
   expect(table.map(String).toSorted()).toEqual(['10', '100', '20', '200', '400', '400']);
+});
+
+test('a gateway measures the records itself if a cell runs the previous release', async () => {
+  cells.previousReleaseCells.add(0);
+  const paths: string[] = [];
+  cells.pathTransforms.set(0, (path) => {
+    paths.push(path);
+    return path;
+  });
+  onTestFinished(() => {
+    cells.previousReleaseCells.clear();
+    cells.pathTransforms.clear();
+  });
+  const response = await fetchAggregate(cells.url, { ...day, measure: 'sum(cents)' });
+  expect(response).toMatchObject({ total: { values: [1_130] }, isComplete: true });
+  expect(paths.filter((path) => path.includes('mergeable') && path.includes('measure=sum'))).toEqual([]);
 });
 
 test('a join and a key of the root span apply to the trace of a record', async () => {

@@ -25,6 +25,8 @@ export class FederatedCells {
   readonly nodes: readonly TestNode[];
   /** Indexes of the cells whose requests fail. */
   readonly downCells = new Set<number>();
+  /** The indexes of the cells that claim to run release 1.2.0. */
+  readonly previousReleaseCells = new Set<number>();
   /** Functions that rewrite a cell's response bodies, by cell index. */
   readonly responseTransforms = new Map<number, (body: Buffer) => Buffer>();
   /** Functions that rewrite the paths of the requests to a cell, by cell index. */
@@ -56,6 +58,7 @@ export class FederatedCells {
     });
     const targets = nodes.map((node, index): CellTarget => ({
       name: `c${index + 1}`,
+      runsPreviousRelease: async () => cells.previousReleaseCells.has(index),
       request: async ({ method, path, body: content, headers, signal = null }) => {
         if (cells.downCells.has(index)) {
           // Fail late, so that the other cells usually respond first.

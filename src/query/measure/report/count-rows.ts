@@ -113,7 +113,7 @@ function toDurationHistogram({ distribution, max }: NumberSummary): DurationHist
   const entries = [...countsByBucket].toSorted(([a], [b]) => a - b);
   // The result must not depend on whether the spans were scanned or counted from rollups.
   return roundLikeRollups({
-    longestNs: Number(max),
+    longestNs: entries.length === 0 ? 0 : Number(max),
     buckets: entries.map(([bucket]) => bucket),
     counts: entries.map(([, count]) => count),
   });
