@@ -64,6 +64,27 @@ export const selectGaps = <Kind extends Gap['kind']>(
 /** True if neither a retry nor a repair would return the data to the same request. */
 export const isPermanentGap = ({ kind }: Gap): boolean => kind === 'expired' || kind === 'lost';
 
+const recoverableKinds: Readonly<Record<Gap['kind'], boolean>> = {
+  'more-pages': true,
+  expired: false,
+  'expiry-unknown': false,
+  lost: false,
+  'archive-unreachable': true,
+  'faulty-file': true,
+  'cell-unreachable': true,
+  'cell-gone': true,
+  // Mode ap does not promise these spans to a read on another node.
+  unreplicated: false,
+  'records-omitted': true,
+  'split-records': true,
+  disputed: true,
+  'not-searched': true,
+  unrecognized: true,
+};
+
+/** True if data exists that a retry or a repair would return. A client that cannot show such a gap gets a failure. */
+export const isRecoverableGap = ({ kind }: Gap): boolean => recoverableKinds[kind];
+
 export const archivedGap = { kind: 'expired', archived: true } as const satisfies Gap;
 
 export const isArchivedGap = (gap: Gap): boolean => gap.kind === 'expired' && gap.archived === true;

@@ -4,7 +4,14 @@
  */
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import { formatCount } from '../../common/format.ts';
+import { describeGaps, type Gap, isRecoverableGap } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
+
+/** Throws `unavailable` if a search has skipped traces that still exist. */
+export function requireCompleteSearch(gaps: readonly Gap[]): void {
+  const messages = describeGaps(gaps.filter(isRecoverableGap), 'time range');
+  if (messages.length > 0) throw new QuorateError('unavailable', `the search is incomplete. ${messages.join(' ')}`);
+}
 
 export const createMissingCellError = (): QuorateError =>
   new QuorateError('unavailable', 'a cell is unavailable, so its spans cannot be counted: retry once it is back');

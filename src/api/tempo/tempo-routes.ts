@@ -22,7 +22,7 @@ import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { publicRoute, readRoute } from '../auth/authorizer.ts';
 import { type CompatibilityRequest, getStringParameter } from '../parameters/parameters.ts';
 import { serveLongQuery } from '../query/long-query.ts';
-import { createSearchTimeoutError } from './incomplete-results.ts';
+import { createSearchTimeoutError, requireCompleteSearch } from './incomplete-results.ts';
 import { tempoMetricRoutes } from './metric-routes.ts';
 import {
   translateLegacySearch,
@@ -91,6 +91,7 @@ export async function tempoTraceRoutes(
         return { ...found, gaps: mergeGaps(found.gaps, view.findRangeGaps?.(search.time) ?? []) };
       });
       if (result.searchedToNs !== null) throw createSearchTimeoutError(result.traces.length);
+      requireCompleteSearch(result.gaps);
       setReadHeaders(headers, store.id, result);
       // The web UI of a 1.2.0 gateway searches here for links to a span, and checks only for this header.
       if (gatewayHeader in reply.request.headers && result.gaps.length > 0)

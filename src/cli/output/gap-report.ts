@@ -1,28 +1,14 @@
 /** Maps the gaps of a result to the warnings and the exit code of a command. */
-import { describeGaps, type Gap, isArchivedGap } from '../../common/gaps.ts';
+import { describeGaps, type Gap, isArchivedGap, isRecoverableGap } from '../../common/gaps.ts';
 import { archiveRepairHint } from '../client/fetch-json.ts';
 import { sanitizeForTerminal } from './terminal-text.ts';
 
-/** A command fails if data exists that a retry or a repair would return. */
-const outcomes: Readonly<Record<Gap['kind'], { readonly isFailure: boolean; readonly hint?: string }>> = {
-  'more-pages': { isFailure: true },
-  expired: { isFailure: false },
-  'expiry-unknown': { isFailure: false },
-  lost: { isFailure: false },
-  'archive-unreachable': { isFailure: true, hint: 'Retry later.' },
-  'faulty-file': { isFailure: true, hint: archiveRepairHint },
-  'cell-unreachable': { isFailure: true },
-  'cell-gone': { isFailure: true },
-  // Mode ap does not promise these spans to a read on another node.
-  unreplicated: { isFailure: false },
-  'records-omitted': { isFailure: true },
-  'split-records': { isFailure: true },
-  disputed: { isFailure: true },
-  'not-searched': { isFailure: true },
-  unrecognized: { isFailure: true },
+const hints: Readonly<Partial<Record<Gap['kind'], string>>> = {
+  'archive-unreachable': 'Retry later.',
+  'faulty-file': archiveRepairHint,
 };
 
-export const isFailureGap = (gap: Gap): boolean => outcomes[gap.kind].isFailure || isArchivedGap(gap);
+export const isFailureGap = (gap: Gap): boolean => isRecoverableGap(gap) || isArchivedGap(gap);
 
 /** `archive` is the parameter of the request. After `--archive=false`, the archive is not missing from the result. */
 export const listFailureGaps = (gaps: readonly Gap[], archive: string | null): Gap[] =>
@@ -30,8 +16,8 @@ export const listFailureGaps = (gaps: readonly Gap[], archive: string | null): G
 
 /** Returns null if there are no gaps. */
 export function formatGapWarning(gaps: readonly Gap[], subject: 'trace' | 'time range'): string | null {
-  const hints = new Set(gaps.flatMap(({ kind }) => outcomes[kind].hint ?? []));
-  return gaps.length === 0 ? null : sanitizeForTerminal([...describeGaps(gaps, subject), ...hints].join(' '));
+  const remedies = new Set(gaps.flatMap(({ kind }) => hints[kind] ?? []));
+  return gaps.length === 0 ? null : sanitizeForTerminal([...describeGaps(gaps, subject), ...remedies].join(' '));
 }
 
 /** Removes the gaps that the HTTP client reports for every command. */

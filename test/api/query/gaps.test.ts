@@ -224,7 +224,7 @@ describe.each(Object.entries(table))('a lookup with the gap %s', (_, { gap, warn
 
 describe.each(Object.entries(table).filter(([, row]) => 'fields' in row))(
   'a search with the gap %s',
-  (kind, { gap, warning, fields = {} }) => {
+  (kind, { gap, warning, exitCode, fields = {} }) => {
     beforeEach(() => injectIntoSearches(gap));
 
     test.each(['node', 'gateway'] as const)('reports it in every HTTP API on a %s', async (server) => {
@@ -235,7 +235,6 @@ describe.each(Object.entries(table).filter(([, row]) => 'fields' in row))(
       }
       const range = 'query.startTimeMin=2020-01-01T00:00:00Z&query.startTimeMax=2100-01-01T00:00:00Z';
       for (const path of [
-        '/tempo/api/search',
         '/jaeger/api/traces?service=x',
         `/jaeger/api/v3/trace-summaries?query.serviceName=x&${range}`,
         '/zipkin/api/v2/traces',
@@ -243,10 +242,22 @@ describe.each(Object.entries(table).filter(([, row]) => 'fields' in row))(
         expect((await get(urls[server] + path)).gaps, path).toEqual([gap]);
     });
 
-    test('marks a Tempo search in the header that the web UI of a 1.2.0 gateway reads', async () => {
-      const { headers } = await fetch(`${urls.node}/tempo/api/search`, { headers: { 'quorate-gateway': '1' } });
-      expect(headers.has('quorate-partial')).toBe(true);
+    test.each(['node', 'gateway'] as const)('fails a Tempo search on a %s if a command would fail', async (server) => {
+      const response = await get(`${urls[server]}/tempo/api/search`);
+      expect(response).toMatchObject(
+        exitCode === 0
+          ? { status: 200, gaps: [gap] }
+          : { status: 503, text: expect.stringMatching(warning) as unknown },
+      );
     });
+
+    test.runIf(exitCode === 0)(
+      'marks a Tempo search in the header that the web UI of a 1.2.0 gateway reads',
+      async () => {
+        const { headers } = await fetch(`${urls.node}/tempo/api/search`, { headers: { 'quorate-gateway': '1' } });
+        expect(headers.has('quorate-partial')).toBe(true);
+      },
+    );
 
     test.each(['FindTraces', 'FindTraceIDs', 'FindTraceSummaries'])(
       'reports it in the gRPC metadata of %s',

@@ -387,7 +387,6 @@ describe('while a cell is down', () => {
     '/api/v1/map?',
     '/api/v1/traces/differences?q=service:cart&',
     '/jaeger/api/services?',
-    '/tempo/api/search?',
   ];
   beforeAll(() => void cells.downCells.add(1));
   afterAll(() => cells.downCells.clear());
@@ -402,6 +401,11 @@ describe('while a cell is down', () => {
     expect(partial.headers.get('quorate-gaps')).toMatch(
       /^(?:more-pages, )?cell-unreachable; cell=c2(?:, more-pages)?$/,
     );
+  });
+
+  test('a stale TraceQL search fails, because Grafana would not show the gap', async () => {
+    const response = await fetch(`${cells.url}/tempo/api/search?consistency=stale`);
+    expect([response.status, await response.text()]).toEqual([503, expect.stringContaining('cell c2 is unavailable')]);
   });
 
   test('even a stale read fails if all cells are down', async () => {

@@ -54,7 +54,6 @@ const readRoutes = Object.values<Route>(routes).filter(
 const metricPath = '/tempo/api/metrics/query?q={}|count_over_time()&since=1h';
 const otherPaths = [
   `/tempo/api/v2/traces/${traceId}`,
-  '/tempo/api/search',
   '/tempo/api/v2/search/tags',
   '/api/v1/traces/histogram?q=!{error}',
   '/jaeger/api/services',
@@ -81,8 +80,8 @@ test.each([...readRoutes.map(toPath), ...otherPaths])(
   },
 );
 
-test('a TraceQL metric fails, because its values would be too low', async () => {
-  expect((await fetch(gateway.url + metricPath)).status).toBe(503);
+test.each([metricPath, '/tempo/api/search'])('%s fails, because Grafana would not show the gap', async (path) => {
+  expect((await fetch(gateway.url + path)).status).toBe(503);
 });
 
 test('every read route declares the header', () => {
