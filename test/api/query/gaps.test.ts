@@ -29,7 +29,7 @@ interface Row {
   readonly fields?: object;
 }
 
-/** `more-pages` is tested in trace-pages.test.ts, `split-records` in split-aggregations.test.ts, and `disputed` in span-versions.test.ts. */
+/** `more-pages` is tested in trace-pages.test.ts, `split-records` in split-aggregations.test.ts, and `disputed` in report-outputs.test.ts. */
 const table: Readonly<Record<Exclude<Gap['kind'], 'more-pages' | 'split-records' | 'disputed'>, Row>> = {
   expired: {
     gap: { kind: 'expired' },

@@ -17,6 +17,7 @@ import { createStaleSnapshotError, LongQueryScheduler } from '../../../src/servi
 import { runCli } from '../../cli/run-quorate.ts';
 import { TestGateway } from '../../gateway/test-gateway.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
+import { deriveTraceId } from '../../support/json-spans.ts';
 import { fetchAggregate, overrideLimit, requestAggregate } from '../query/aggregate-client.ts';
 import { MetricClient } from '../tempo/metric-client.ts';
 import { buildUrl, createSpan, fetchExport, parseCsv, readSheet, toArray, toMap } from './report-client.ts';
@@ -35,7 +36,10 @@ beforeAll(async () => {
     ),
     { ...createSpan('root', 'web', dayStartMs, { tags: toArray({ stringValue: 'new' }) }), trace: 'basket' },
     { ...createSpan('basket', 'basket', dayStartMs, { items: toArray(toMap('cents', one)) }), parent: 'root' },
+    // Every second span goes to the same cell, as the versions of a span would through a gateway.
+    createSpan('revised', 'revised', dayStartMs, { cents: one }),
     createSpan('unset', 'labels', dayStartMs),
+    createSpan('revised', 'revised', dayStartMs, { cents: { intValue: '2' } }),
     ...['', '(not set)', '"(not set)"', '(empty)', '(others)', '(total)'].map((stringValue) =>
       createSpan(`label ${stringValue}`, 'labels', dayStartMs, { customer: { stringValue } }),
     ),
@@ -140,6 +144,25 @@ describe.each(['node', 'gateway'] as const)('on a %s', (target) => {
       formatAggregateRows(response, String).slice(1, -1),
     ];
     for (const table of tables) expect(table.map(([label]) => label)).toEqual(expect.arrayContaining(expected));
+  });
+
+  test('tables have one version of a span and name a disputed one, and OTLP has every version', async () => {
+    const request = { q: 'service:revised', ...day };
+    const verdict = { isComplete: false, warnings: [expect.stringContaining(deriveTraceId('revised'))] };
+    const sum = { ...request, measure: 'sum(cents)' };
+    expect(await fetchAggregate(getUrl(), sum)).toMatchObject({ ...verdict, total: { spans: 1 } });
+    expect(await fetchExport(getUrl(), 'groups', sum)).toMatchObject(verdict);
+    expect(await fetchExport(getUrl(), 'spans', { ...request, column: 'cents' })).toMatchObject({
+      ...verdict,
+      rows: 1,
+    });
+    expect(await fetchExport(getUrl(), 'spans', request)).toMatchObject({ isComplete: true, rows: 1 });
+    expect(await fetchExport(getUrl(), 'spans', { ...request, format: 'otlp' })).toMatchObject({
+      isComplete: true,
+      rows: 2,
+    });
+    const excluded = { ...sum, q: `service:revised -trace:${deriveTraceId('revised')}` };
+    expect(await fetchAggregate(getUrl(), excluded)).toMatchObject({ isComplete: true });
   });
 
   test('an array of one element is an array, also on the root span and if it holds a map', async () => {

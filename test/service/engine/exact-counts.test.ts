@@ -138,24 +138,27 @@ test.each([states[0], states[2]])(
   },
 );
 
-test.each(states)('a copy counts once its original has expired (%s)', async (state, settings) => {
+test.each(states)('a copy or a later version counts once the first has expired (%s)', async (state, settings) => {
   const retention = { ageMs: 60_000, bytes: null };
   const cluster = await EngineCluster.launch([{ ...settings, retention }]);
   const [node] = cluster.nodes;
   const send = (trace: number, amount: string): Promise<void> => cluster.send(node, [createSpan(trace, { amount })]);
-  await send(0, 'resent');
+  await cluster.send(node, [createSpan(0, { amount: 'resent' }), createSpan(99, { amount: 'first' })]);
   for (const trace of listNumbers(10, 1)) await send(trace, 'old');
   await cluster.runFor(40_000);
-  for (const _ of listNumbers(2)) await send(0, 'resent');
+  for (const amount of ['second', 'third'])
+    await cluster.send(node, [createSpan(0, { amount: 'resent' }), createSpan(99, { amount })]);
   for (const trace of listNumbers(10, 11)) await send(trace, 'new');
   await cluster.runUntilDone(() => cluster.listStates(node)[16] === state);
   expect(await countGroups(cluster, node, 'amount')).toEqual({
-    counts: { resent: 1, old: 10, new: 10 },
+    counts: { resent: 1, first: 1, old: 10, new: 10 },
     counted: 'all',
   });
   const { log } = cluster.getRaftNode(node).context;
   await cluster.runUntilDone(() => (log.base?.position.index ?? 0) > 3);
-  expect(await countGroups(cluster, node, 'amount')).toMatchObject({ counts: { resent: 1, new: 10 }, counted: 'all' });
+  const result = await countGroups(cluster, node, 'amount');
+  expect(result).toMatchObject({ counts: { resent: 1, second: 1, new: 10 }, counted: 'all' });
+  expect(result.counts).not.toHaveProperty('third');
 });
 
 test.each([

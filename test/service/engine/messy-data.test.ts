@@ -172,7 +172,7 @@ describe('wrong clocks', () => {
     oldRecord.writeSigned(block);
     for (const count of [1, 0]) oldRecord.writeVarint(count);
     const record = isOld ? oldRecord.bytes : encodeDuplicateMarks([{ ...noMarks, block, uncertainCount: 1 }]);
-    const key = isOld ? duplicatesKey(0).with(-1, 9) : duplicatesKey(0);
+    const key = isOld ? Uint8Array.of(...duplicatesKey(0).subarray(0, -1), 9) : duplicatesKey(0);
     const writes = [
       { key: toByteKey(duplicatesKey(0)), value: undefined },
       { key: toByteKey(key), value: addRecordChecksum(key, record) },
