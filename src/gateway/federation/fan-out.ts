@@ -280,7 +280,7 @@ export class CellFanOut {
     if (mode === 'ap' || mode === 'cp') this.#modes.add(mode);
     if (consistency === 'stale' || consistency === 'linearizable') this.#consistencies.add(consistency);
     const gaps = parseGapHeaders(headers);
-    this.#gaps = mergeGaps(this.#gaps, selectGaps(gaps, 'unreplicated', 'unrecognized'));
+    this.#gaps = mergeGaps(this.#gaps, selectGaps(gaps, 'unreplicated', 'disputed', 'unrecognized'));
     // The time range of a search can differ from the client's, so the caller decides whether its expiry is a gap.
     if (path === routes.searchTraces.path) return;
     this.#permanentGaps = mergeGaps(this.#permanentGaps, gaps.filter(isPermanentGap));

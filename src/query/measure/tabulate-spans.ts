@@ -2,7 +2,7 @@
  * Reads the spans of an aggregation into a `MeasureTable`. It never samples, because a sample cannot estimate a sum of
  * amounts, an extreme or a distinct count. It reads the newest spans first, and reports how far it got.
  */
-import { type Gap, mergeGaps } from '../../common/gaps.ts';
+import { type Gap, hasGap, mergeGaps } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import { MiB, nsPerMs } from '../../common/units.ts';
 import { type Aggregated, aggregateRollups } from '../aggregators/aggregate.ts';
@@ -89,7 +89,10 @@ export async function tabulateSpans(view: SearchOptions, query: TabulationReques
   const { table } = tabulation;
   const orphanGaps = table.hasOverflowed ? [] : await addOrphans(view, query, table).catch(releaseAndThrow(table));
   table.settle();
-  return { ...tabulation, gaps: mergeGaps(tabulation.gaps ?? [], orphanGaps) };
+  const gaps = mergeGaps(tabulation.gaps ?? [], orphanGaps);
+  // The searches for orphans and disputes have no order of time, so their timeout affects the whole range.
+  const completeFromMs = hasGap(gaps, 'not-searched') ? toCompleteFromMs(query.time.toNs) : tabulation.completeFromMs;
+  return { ...tabulation, completeFromMs, gaps };
 }
 
 /** The keys do not select records, so that grouping changes no total. */
