@@ -175,9 +175,11 @@ export class MeasureReport {
       if (stepMs === null) break;
       if (this.#isYieldDue(tally)) yield;
       const [fromMs, toMs] = [Math.max(this.#fromMs, startsMs[step] as number), startsMs[step + 1] ?? this.#toMs];
-      const isUnknown = tally.spans === 0 && notSearched.some((range) => range.fromMs < toMs && range.toMs > fromMs);
-      for (const [position, value] of this.#readValues(tally, toMs - fromMs).entries())
-        series[position]?.push(isUnknown ? null : value);
+      const stepValues = this.#readValues(tally, toMs - fromMs);
+      // A log record without a span has values, although it does not count.
+      const isEmpty = tally.spans === 0 && stepValues.every((value) => (value ?? 0) === 0);
+      const isUnknown = isEmpty && notSearched.some((range) => range.fromMs < toMs && range.toMs > fromMs);
+      for (const [position, value] of stepValues.entries()) series[position]?.push(isUnknown ? null : value);
     }
     const values = this.#readValues(total, this.#toMs - this.#fromMs);
     return { spans: total.spans, values, ...(stepMs !== null && { series }), query };
