@@ -281,6 +281,8 @@ export class CellFanOut {
     if (consistency === 'stale' || consistency === 'linearizable') this.#consistencies.add(consistency);
     const gaps = parseGapHeaders(headers);
     this.#gaps = mergeGaps(this.#gaps, selectGaps(gaps, 'unreplicated', 'disputed', 'unrecognized'));
+    // Searches and lookups report the faulty files of each page themselves.
+    if (path === routes.aggregateSpans.path) this.#gaps = mergeGaps(this.#gaps, selectGaps(gaps, 'faulty-file'));
     // The time range of a search can differ from the client's, so the caller decides whether its expiry is a gap.
     if (path === routes.searchTraces.path) return;
     this.#permanentGaps = mergeGaps(this.#permanentGaps, gaps.filter(isPermanentGap));
