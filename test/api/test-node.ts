@@ -51,6 +51,7 @@ export class TestNode {
       toolPorts = {},
       serviceGraph = false,
       selfTraces = null,
+      maxFormatLevel = null,
       maxQueryMs = 1_800_000,
       maxConnectionAgeMs = 300_000,
       nats = null,
@@ -86,6 +87,7 @@ export class TestNode {
           | 'tenantBytesPerSecond'
           | 'audit'
           | 'maxConnectionAgeMs'
+          | 'maxFormatLevel'
           | 'maxQueryMs'
           | 'nats'
           | 'packAfterMs'
@@ -119,6 +121,7 @@ export class TestNode {
         peer: ephemeralAddress,
         corsOrigins: [shopOrigin],
         maxConnectionAgeMs,
+        maxFormatLevel,
         maxQueryMs,
         auth,
         oidc,

@@ -39,7 +39,7 @@ test.each([
     member.clusterId = 'c1';
     member.members = members.map(({ id, url }) => ({ id, http: url }));
     member.onRequest = (request, response) => {
-      if (request.url === path) {
+      if (request.url?.split('?')[0] === path) {
         receiverIds.add(member.id);
         response.writeHead(503, { 'content-type': 'application/json' }).end(unavailableBody);
       } else {

@@ -108,7 +108,7 @@ function checkList(term: Term): Doubt | null {
   const values = items.map(quoteUnlessPlain);
   return {
     message: `the value looks like a list, but would be compared as a whole: join the conditions with \`or\`, or use --values-file. ${isQuoted ? exactValueAdvice : 'If it is one value, quote it'}`,
-    spelling: formatList(term, kind === 'prefix' ? values.with(-1, `${values.at(-1)}*`) : values),
+    spelling: formatList(term, kind === 'prefix' ? values.with(values.length - 1, `${values.at(-1)}*`) : values),
   };
 }
 

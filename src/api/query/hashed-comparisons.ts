@@ -87,7 +87,7 @@ export function listTraceqlComparisons(query: Partial<TraceqlQuery> | Expression
         for (const operand of operands) addField(operand);
     }
     if (node.kind === 'match') pending.push(node.operand);
-    else pending.push(...Object.values(value));
+    else pending.push(...Object.values<unknown>({ ...value }));
   }
   return Array.from(keys, (key) => ({ kind: 'attribute', key, test: { kind: 'equals', text: '0', isString: false } }));
 }

@@ -6,7 +6,7 @@
 import type { FastifyInstance } from 'fastify';
 import { QuorateError } from '../../common/errors.ts';
 import { formatWarningHeader } from '../../common/warning-header.ts';
-import type { QueryChecker, QueryInputs } from '../alerts/warnings/rule-inputs.ts';
+import type { QueryInputs } from '../alerts/warnings/rule-inputs.ts';
 import type { ApiOptions } from '../api-options.ts';
 import type { RawParameters } from '../parameters/parameters.ts';
 import { bindParameters, createRouter, type Route } from '../v1/route.ts';

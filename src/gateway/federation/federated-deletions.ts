@@ -140,7 +140,7 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
 
   return {
     async *find(criteria, client, signal) {
-      const { query, time } = criteria;
+      const { query } = criteria;
       if (!hasOnlySpanConditions(query.traces))
         throw badRequest(
           'cannot delete by a trace-level condition across cells, because each cell sees only its own spans: use a condition on a single span, such as user.id=4711',

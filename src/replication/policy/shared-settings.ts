@@ -14,11 +14,11 @@ import type { ArchiveSettings } from '../../store/log/archive-record.ts';
 import type { BlockLog } from '../../store/log/block-log.ts';
 import type { LogMetadataTracker } from '../../store/log/log-metadata.ts';
 import { retentionFlags } from '../../store/log/policy-record.ts';
-import { getQueryRulesAtLevel } from '../../store/log/query-rules.ts';
 import type { SizeCutoff } from '../maintenance/size-cutoff.ts';
 import type { PeerRegistry } from '../membership/peers.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { SettingsReport } from '../transport/transport.ts';
+import { getQueryRulesAtLevel } from '../upgrade/rule-meaning.ts';
 import { type Disagreement, listDisagreements } from './disagreements.ts';
 import type { PolicyFlags } from './policy-conflicts.ts';
 import {

@@ -3,7 +3,7 @@ import type { AlertGroupKey } from '../../common/alert-types.ts';
 import type { SpanMeasure } from '../../common/measures.ts';
 import { minuteMs } from '../../common/units.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
-import { minFormatLevelForRuleAliases } from '../../raft/format-level.ts';
+import { hasLevel16Rules } from '../../replication/upgrade/rule-meaning.ts';
 
 export interface RuleIdentity {
   readonly alert: string;
@@ -64,7 +64,7 @@ export interface RuleSet {
 }
 
 export const getRuleAtLevel = (rule: AlertRule, level: number): AlertRule =>
-  level < minFormatLevelForRuleAliases ? (rule.level16 ?? rule) : rule;
+  hasLevel16Rules(level) ? (rule.level16 ?? rule) : rule;
 
 /** Tenant names cannot contain a slash, so keys are unique. */
 export const getRuleKey = ({ tenant, alert }: RuleIdentity): string => `${tenant}/${alert}`;

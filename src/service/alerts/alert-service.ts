@@ -21,7 +21,8 @@ import type { QueryControl } from '../views/long-query.ts';
 import { AlertEvaluator, type AlertEvaluatorOptions, checkpointIntervalMs } from './alert-evaluator.ts';
 import { type AlertHistoryRequest, readAlertHistory } from './alert-history.ts';
 import { AlertOutbox } from './alert-outbox.ts';
-import { minFormatLevelForRuleAliases, supportedFormatLevels } from '../../raft/format-level.ts';
+import { supportedFormatLevels } from '../../raft/format-level.ts';
+import { hasLevel16Rules } from '../../replication/upgrade/rule-meaning.ts';
 import { type AlertRule, getRuleAtLevel, type RuleSet } from './alert-rule.ts';
 import type { ThresholdSource } from './alert-round.ts';
 import { type AlertState, decodeAlertState, findRuleState } from './alert-state.ts';
@@ -93,7 +94,7 @@ export class AlertService {
   get ruleSet(): RuleSet {
     const ruleSet = this.#getRuleSet();
     const level = this.#formatLevel;
-    if (level >= minFormatLevelForRuleAliases) return ruleSet;
+    if (!hasLevel16Rules(level)) return ruleSet;
     return this.#level16RuleSets.getOrInsertComputed(ruleSet, () => ({
       ...ruleSet,
       rules: ruleSet.rules.map((rule) => getRuleAtLevel(rule, level)),

@@ -1,7 +1,6 @@
 /** The rules of `--archive-rules`, which keep archived traces for longer if they match a query (rule J15). */
 import { anyTenant } from '../../common/tenants.ts';
 import { sha256Hex } from '../../platform/digest.ts';
-import { minFormatLevelForRuleAliases } from '../../raft/format-level.ts';
 import type { QueryRule } from '../../raft/types.ts';
 import {
   boolean,
@@ -39,12 +38,6 @@ export const getQueryRuleKey = (rule: QueryRule): string =>
 
 export const appliesToTenant = (rule: Pick<QueryRule, 'tenant'>, tenant: string): boolean =>
   rule.tenant === anyTenant || rule.tenant === tenant;
-
-/** Returns the rules of a file with the meaning that they have at this format level. */
-export const getQueryRulesAtLevel = (rules: readonly QueryRule[], level: number): readonly QueryRule[] =>
-  level >= minFormatLevelForRuleAliases
-    ? rules
-    : rules.map(({ level16, ...rule }) => ({ ...rule, query: level16?.query ?? rule.query }));
 
 const includesQuery = (rule: QueryRule, other: QueryRule): boolean =>
   rule.tenant === other.tenant &&

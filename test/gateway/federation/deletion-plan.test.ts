@@ -108,7 +108,11 @@ test('a node returns the deletions after a known cursor, and all of them after a
 test.each<[string, FaultInjector, number]>([
   ['is down', () => 'drop', 503],
   ['cannot list its holds', ({ url: target }) => (target?.startsWith(holdsPath) === true ? internalError : null), 500],
-  ['cannot search', ({ url: target }) => (target === `${deletionsPath}/found` ? internalError : null), 500],
+  [
+    'cannot search',
+    ({ url: target }) => (target?.startsWith(`${deletionsPath}/found`) === true ? internalError : null),
+    500,
+  ],
 ])('nothing is deleted while a cell %s, and the cell is named', async (_, fault, status) => {
   const { where, traceIds } = await storeTraces(a);
   b.fault = fault;
@@ -246,7 +250,7 @@ test('the gaps of each cell are reported with its name', async () => {
   const respond =
     (body: JsonResponse['body']): FaultInjector =>
     (request) =>
-      request.url === `${deletionsPath}/found` ? { status: 200, body } : null;
+      request.url?.startsWith(`${deletionsPath}/found`) === true ? { status: 200, body } : null;
   a.fault = respond({ ...totals, gaps: [gap] });
   b.fault = respond({ ...totals, gaps: [{ ...gap, names: ['y.parquet'] }] });
   expect((await requestJson(url, 'POST', `${deletionsPath}/found`, { where: 'user.id=nobody' })).body).toMatchObject({

@@ -8,7 +8,8 @@ import { getPrimarySpanCondition } from '../../../src/query/language/query-rewri
 import { emptyRetentionRecord, planRetentionRecord } from '../../../src/replication/policy/retention-plan.ts';
 import { asNodeId, type QueryRule } from '../../../src/raft/types.ts';
 import { getRuleAtLevel } from '../../../src/service/alerts/alert-rule.ts';
-import { computeRulesDigest, getQueryRulesAtLevel } from '../../../src/store/log/query-rules.ts';
+import { getQueryRulesAtLevel } from '../../../src/replication/upgrade/rule-meaning.ts';
+import { computeRulesDigest } from '../../../src/store/log/query-rules.ts';
 
 const xrayId = '1-6b3a1f00-4bf92f3577b34da6a3ce929d';
 const columnTests = [

@@ -21,6 +21,7 @@ import { minFormatLevelForRuleAliases } from '../../../raft/format-level.ts';
 import type { QueryRule } from '../../../raft/types.ts';
 import type { Clock } from '../../../platform/clock.ts';
 import type { ClusterAdmin } from '../../../replication/cluster-admin.ts';
+import { hasLevel16Rules } from '../../../replication/upgrade/rule-meaning.ts';
 import { type AlertRule, listTraceConjuncts } from '../../../service/alerts/alert-rule.ts';
 import { needsMinCount } from '../../../service/alerts/window-measurement.ts';
 import { rejectHashedComparisons } from '../../query/hashed-comparisons.ts';
@@ -168,7 +169,7 @@ export class RuleChecker {
   #checkFormatLevel(rule: AlertRule): string[] {
     const dependsOnLevel = rule.level16 !== undefined || rule.isLevel16 === true;
     const level = dependsOnLevel ? (this.#running?.cluster.status.formatLevel ?? null) : null;
-    return level === null || level >= minFormatLevelForRuleAliases
+    return level === null || !hasLevel16Rules(level)
       ? []
       : [
           `Until the cluster reaches format level ${minFormatLevelForRuleAliases}, the rule has the meaning that it has in 1.2.0, and differs from a search. Finish the upgrade.`,

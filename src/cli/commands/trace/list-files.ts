@@ -93,7 +93,7 @@ export function parseValueList(text: string, key: string): string[] {
     if (/^(?:null|nil|none|nan|undefined|#?n\/a|#\w+[!?]|\(not set\)|-)$/i.test(cell))
       throw new RowError(row, `${quote(cell)} stands for a missing value: remove the row, or delete it with --where`);
     if (/^"(?!.*"$)/.test(cell)) throw new RowError(row, 'a quote is not closed: close it or remove it');
-    if (/^'/.test(cell))
+    if (cell.startsWith("'"))
       throw new RowError(row, `${quote(cell)} starts with an apostrophe: remove it, or delete the value with --where`);
     return cell;
   });
