@@ -212,7 +212,7 @@ describe.each(['node', 'gateway'] as const)(`on a %s (SEED=${testSeed})`, (targe
       step: '1d',
       timeZone: 'Asia/Kolkata',
     };
-    const csv = await fetchFile(getUrl(), 'groups', { ...request, ...day });
+    const csv = await fetchFile(getUrl(), 'groups', { ...request, from: `${day.from}T00:00Z`, to: `${day.to}T00:00Z` });
     const groups = Map.groupBy(
       paymentsOfDay,
       ({ startMs, customer }) =>

@@ -165,7 +165,8 @@ export const normalizeResponse = ({ status, body, headers }: TextResponse): obje
   partial: headers['quorate-gaps'],
 });
 
-export const timeRangeParams = `from=${BigInt(nowMs - 3_600_000)}000000&to=${BigInt(nowMs + 3_600_000)}000000&step=86400000`;
+const stepParam = '&step=86400000';
+export const timeRangeParams = `from=${BigInt(nowMs - 3_600_000)}000000&to=${BigInt(nowMs + 3_600_000)}000000${stepParam}`;
 const [fromIso, toIso] = [nowMs - 3_600_000, nowMs + 3_600_000].map((ms) => new Date(ms).toISOString());
 const jaegerRangeParams = `query.startTimeMin=${fromIso}&query.startTimeMax=${toIso}`;
 const tempoRangeParams = `start=${Math.floor(nowMs / 1_000) - 3_600}&end=${Math.floor(nowMs / 1_000) + 60}`;
@@ -209,10 +210,9 @@ export const requestsByRoute: Readonly<Record<string, readonly string[]>> = {
   'GET /api/v1/aggregate': queries.map(
     (query) => `by=service&by=user&measure=traces&measure=max&measure=distinct(operation)&heatmap=duration&${query}`,
   ),
-  'GET /api/v1/export/spans': queries.flatMap((query) => [
-    `column=span_id&column=user&${query}`,
-    `format=otlp&${query}`,
-  ]),
+  'GET /api/v1/export/spans': queries
+    .map((query) => query.replace(stepParam, ''))
+    .flatMap((query) => [`column=span_id&column=user&${query}`, `format=otlp&${query}`]),
   'GET /api/v1/export/groups': queries.map((query) => `by=service&by=user&measure=traces&measure=max&${query}`),
   'GET /api/v1/query-warnings': queries,
   'GET /api/v1/traces/differences': [

@@ -249,7 +249,7 @@ test('the shorter log of a restored cluster is reported as a gap, and its deleti
   expect(await runCli(['restore', '--from', backup.location, '--data', data, '--until', until])).toMatchObject({
     code: 0,
   });
-  const restored = await TestNode.start({}, data);
+  const restored = await TestNode.start({ trustsTenantHeader: true }, data);
   onTestFinished(() => restored.stop());
   await deleteKeywordTrace(restored.url, keyword);
   await expect(backUp(backup, { url: restored.url })).rejects.toThrow(BackupGapError);
