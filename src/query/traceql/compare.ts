@@ -9,7 +9,6 @@
 import { limits } from '../../common/limits.ts';
 import { traceIdBytes } from '../../otlp/constants.ts';
 import { RecordJoiner } from '../../otlp/logs/record-joiner.ts';
-import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import type { DecodedSpan } from '../../otlp/read-trace.ts';
 import { hasOnlySpanConditions } from '../language/query-rewrites.ts';
 import type { SpanCondition, TraceCondition } from '../language/query.ts';
@@ -28,7 +27,7 @@ import { estimateScanBytes, getGridTimeRange } from './metrics.ts';
 import { compileStages, type TypedAttribute } from './pipeline.ts';
 import type { TimeSeries } from './series-table.ts';
 import { type SampleGrid, findSampleIndex } from './series.ts';
-import { buildSpanTree, type TreeSpan } from './span-tree.ts';
+import { buildSpanTree, isCountedInMetrics, type TreeSpan } from './span-tree.ts';
 import { decodeStoredSpan } from './span-decoder.ts';
 import { type CompareMetric, type IntrinsicName, intrinsics, type Scalar, type Stage, toValueKey } from './ast.ts';
 import { toExactCondition, toCandidateCondition, toResultCondition } from './translate.ts';
@@ -169,8 +168,7 @@ async function countTraces(
       for (const set of yield* runStages(yield* buildSpanTree(spans)))
         for (const [index, treeSpan] of set.spans.entries()) {
           if (index % spansPerYield === 0) yield;
-          // Skip placeholders, which only hold the log records of missing spans.
-          if (isRecordScope(treeSpan.slice.scope)) continue;
+          if (!isCountedInMetrics(treeSpan)) continue;
           const span = decodeStoredSpan(treeSpan.slice);
           if (isSelected(span, treeSpan) === (side === 'selection')) counts.add(side, span, treeSpan, 1);
         }

@@ -5,7 +5,6 @@
  * for scans, rollups and cells, covers small groups too, and considers only the samples that filters such as `topk` kept.
  */
 import { nsPerSecond } from '../../common/units.ts';
-import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { listInSpreadOrder } from '../scan/sample.ts';
 import type { SearchOptions } from '../search/search.ts';
 import { intersectTimeRanges, type TimeRangeNs, withLookback } from '../time/time-range.ts';
@@ -17,6 +16,7 @@ import { type BaseMetric, getGridTimeRange, listBaseMetrics } from './metrics.ts
 import { bucketLabel, type Labels, nameLabel, quantileLabel, type TimeSeries, toLabelsKey } from './series-table.ts';
 import type { SampleGrid } from './series.ts';
 import { measuresDuration } from './step-accumulators.ts';
+import { isCountedInMetrics } from './span-tree.ts';
 
 export interface SeriesExemplar {
   readonly series: TimeSeries;
@@ -119,7 +119,7 @@ async function findSpan(
     for (const [index, span] of sets.flatMap(({ spans }) => spans).entries()) {
       if (index % spansPerYield === 0) yield;
       const { startNs, slice } = span;
-      if (startNs < time.fromNs || startNs > time.toNs || isRecordScope(slice.scope)) continue;
+      if (startNs < time.fromNs || startNs > time.toNs || !isCountedInMetrics(span)) continue;
       const measurement = measure(createContext(slice, span));
       // In a calculation, a metric without labels pairs with every series.
       if (measurement === null || !['', toGroupKey(labels)].includes(toGroupKey(measurement.labels))) continue;

@@ -2,7 +2,6 @@
  * Computes TraceQL metrics. A metric that depends only on single spans is an aggregation, which reads rollups or scans
  * segments. Any other metric is evaluated on assembled traces.
  */
-import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import type { Gap } from '../../common/gaps.ts';
 import { minuteMs, nsPerMs } from '../../common/units.ts';
 import { aggregate, type Aggregated, type AggregateRequest, aggregateRollups } from '../aggregators/aggregate.ts';
@@ -22,6 +21,7 @@ import { type SearchProgress, searchTraces } from './find-traces.ts';
 import { createSpanMeasurer, MetricAggregator } from './metric-aggregator.ts';
 import type { SpanSet } from './pipeline.ts';
 import { getLastSampleNs, MetricSeries, type SampleGrid } from './series.ts';
+import { isCountedInMetrics } from './span-tree.ts';
 import { toCandidateCondition, toExactCondition, toResultCondition } from './translate.ts';
 import { visitWholeTraces } from './whole-traces.ts';
 
@@ -137,10 +137,7 @@ export async function measureTraces(
     for (const { spans } of sets)
       for (const [index, treeSpan] of spans.entries()) {
         if (index % spansPerYield === 0) yield;
-        // Skip placeholders, which only hold the log records of missing spans.
-        const measurement = isRecordScope(treeSpan.slice.scope)
-          ? null
-          : measure(createContext(treeSpan.slice, treeSpan));
+        const measurement = isCountedInMetrics(treeSpan) ? measure(createContext(treeSpan.slice, treeSpan)) : null;
         if (measurement !== null)
           series.add(treeSpan.startNs, measurement.value, measurement.labels, measurement.weight);
       }

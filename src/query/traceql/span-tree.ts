@@ -40,6 +40,10 @@ interface TreeNode {
 
 const spansPerYield = 128;
 
+/** False for a placeholder, which only holds the log records of a missing span, and for a superseded version. */
+export const isCountedInMetrics = ({ slice }: TreeSpan): boolean =>
+  slice.isSuperseded !== true && !isRecordScope(slice.scope);
+
 /**
  * `spans` must be all spans of the trace. Placeholders for missing spans are returned, but are not part of the tree.
  * They determine the trace's times only if it has no spans.
@@ -73,9 +77,8 @@ export function* buildSpanTree(spans: readonly SpanSlice[]): Generator<void, Tre
       : bytes.toString('latin1', parentSpanIdOffset, parentSpanIdOffset + parentSpanIdLength);
     const node = { treeSpan, id, parentId, kind, children: [] };
     nodes.push(node);
-    const nodesWithSameId = byId.get(id);
-    if (nodesWithSameId === undefined) byId.set(id, [node]);
-    else nodesWithSameId.push(node);
+    // The children of a span with several versions belong to the one that counts.
+    if (slice.isSuperseded !== true) byId.getOrInsert(id, []).push(node);
     if (parentId !== '' || (root !== null && root.treeSpan.startNs <= treeSpan.startNs)) continue;
     root = node;
     trace.rootName = decodeSpanName(bytes, fields);

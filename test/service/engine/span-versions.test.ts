@@ -2,6 +2,8 @@
 import { expect, test } from 'vitest';
 import { parseMeasure } from '../../../src/common/measures.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
+import { type BaseMetric, listBaseMetrics, measureTraces } from '../../../src/query/traceql/metrics.ts';
+import { parseTraceql } from '../../../src/query/traceql/parse.ts';
 import { measureSpans } from '../../../src/service/measure-spans.ts';
 import type { NaiveSpan } from '../../query/naive-search.ts';
 import { type PlainAttributes, toKeyValues } from '../../support/json-logs.ts';
@@ -118,4 +120,25 @@ test.each([0, 1])('versions in the local log follow the first %i rounds in the R
   await cluster.start(...others);
   await cluster.settle();
   await checkCases(cluster, survivor);
+});
+
+test('a TraceQL relation connects spans that have several versions, and its metric counts each once', async () => {
+  const cluster = await EngineCluster.launch([openNode]);
+  const [node] = cluster.nodes;
+  const parent = createVersion('completed', {});
+  const spans = [parent, { ...parent, spanId: 'c'.repeat(16), parentSpanId: parent.spanId }];
+  await cluster.send(
+    node,
+    spans.map((span) => ({ ...span, endTimeUnixNano: '0' })),
+  );
+  await cluster.send(node, spans);
+  await cluster.settle();
+  const grid = { firstNs: lastHour.toNs, stepNs: lastHour.toNs - lastHour.fromNs, count: 1, afterNs: lastHour.fromNs };
+  const { searches } = node.runningStore.getScopedReadApi({ services: null });
+  for (const selector of ['{} > {}', '{} < {}', '{ nestedSetParent > 0 }']) {
+    const [base] = listBaseMetrics(parseTraceql(`${selector} | sum_over_time(span.cents)`));
+    const response = searches.withSearchView(60_000, 'stale', (view) => measureTraces(base as BaseMetric, grid, view));
+    const { series } = await cluster.scheduler.complete(response);
+    expect(series.toTimeSeries(null), selector).toMatchObject([{ samples: [{ value: 10 }] }]);
+  }
 });
