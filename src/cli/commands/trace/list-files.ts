@@ -70,6 +70,13 @@ export function parseTraceIdList(text: string): string[] {
 
 export function parseValueList(text: string, key: string): string[] {
   const column = findColumn(text, [normalizeName(key), normalizeName(key.slice(key.lastIndexOf('.') + 1))]);
+  // In a table of orders, `id` is the ID of the order.
+  if (
+    column?.name === 'id' &&
+    normalizeName(key) !== 'id' &&
+    column.header.cells.filter((cell) => cell !== '').length > 1
+  )
+    throw new RowError(column.header, `the column "id" may hold other IDs: rename the right column to ${key}`);
   const items =
     column?.items ??
     splitRows(text, ',;\t').map((row): Item => {
@@ -93,6 +100,11 @@ export function parseValueList(text: string, key: string): string[] {
     if (/^(?:null|nil|none|nan|undefined|#?n\/a|#\w+[!?]|\(not set\)|-)$/i.test(cell))
       throw new RowError(row, `${quote(cell)} stands for a missing value: remove the row, or delete it with --where`);
     if (/^"(?!.*"$)/.test(cell)) throw new RowError(row, 'a quote is not closed: close it or remove it');
+    if (/^(?:[-*\u2022]|\d+[.)])\s|\s#\s|^\[.+\]$/.test(cell) || cell.startsWith(`${key}=`))
+      throw new RowError(
+        row,
+        `${quote(cell)} has a bullet, a comment, brackets or the key: leave only the value, or delete it with --where`,
+      );
     if (cell.startsWith("'"))
       throw new RowError(row, `${quote(cell)} starts with an apostrophe: remove it, or delete the value with --where`);
     return cell;
@@ -111,14 +123,19 @@ const normalizeName = (name: string): string => name.toLowerCase().replaceAll(/[
 
 type Item = readonly [Row, string];
 
+interface Column {
+  readonly header: Row;
+  /** The result of `normalizeName`. */
+  readonly name: string;
+  readonly titles: readonly Row[];
+  readonly items: Item[];
+}
+
 /**
  * Returns the cells below the first header that has one of `names`, in order of preference, and the rows above that
  * header. Returns null if there is no such header.
  */
-function findColumn(
-  text: string,
-  names: readonly string[],
-): { readonly titles: readonly Row[]; readonly items: Item[] } | null {
+function findColumn(text: string, names: readonly string[]): Column | null {
   const findPosition = ({ cells }: Row): number | undefined =>
     names.map((name) => cells.map(normalizeName).indexOf(name)).find((position) => position >= 0);
   const header = splitRows(text, delimiters.join('')).find((row) => findPosition(row) !== undefined);
@@ -144,7 +161,7 @@ function findColumn(
         throw new RowError(row, `the column ${quote(columns[position] ?? '')} is empty: fill it in, or remove the row`);
       return [row, cell];
     });
-  return { titles: rows.filter(({ line }) => line < header.line), items };
+  return { header, name, titles: rows.filter(({ line }) => line < header.line), items };
 }
 
 /** Splits CSV (RFC 4180) at any character of `separators`. Omits empty rows, comments and Excel's `sep=` line. */

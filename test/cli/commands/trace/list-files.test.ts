@@ -41,6 +41,7 @@ test.each([
   ['User ID\n4711\n="0815"', ['4711', '0815']],
   ['Erasure requests\n\nname;user_id\nDoe, John;4711\n"a;b";4712', ['4711', '4712']],
   ['id,user.id\n1,4711', ['4711']],
+  ['ID\n4711', ['4711']],
   [
     '"Doe, John"\n"say ""hi"""\nCORP\\tom\n#12\nada*\nauth0|12',
     ['Doe, John', 'say "hi"', 'CORP\\tom', '#12', 'ada*', 'auth0|12'],
@@ -58,6 +59,12 @@ test.each([
   ["'0815", 1],
   ['4711\nuser.id\n4712', 1],
   ['"4711\n4712', 1],
+  ['id,user\n1,4711', 1],
+  ['- 4711\n- 4712', 1],
+  ['1. 4711', 1],
+  ['4711\n4712 # Ada', 2],
+  ['["4711"]', 1],
+  ['user.id=4711', 1],
 ])('the values in %j are rejected at line %i', (text, line) => {
   expect(() => parseValueList(text, 'user.id')).toThrow(`line ${line}:`);
 });
