@@ -12,6 +12,7 @@ import { createHttpServer } from './api/server.ts';
 import type { ServerOptions } from './api/api-options.ts';
 import { createServerOptions, bindServers } from './api/startup/servers.ts';
 import { uiRoutes } from './api/ui/ui-routes.ts';
+import { checkDeletionAndHoldParameters } from './api/v1/unknown-parameters.ts';
 import { zipkinIngestRoutes } from './api/zipkin/ingest-routes.ts';
 import type { Warn } from './config/settings.ts';
 import { parseCellsFile } from './config/cells-file.ts';
@@ -155,6 +156,7 @@ export async function startGateway(
   };
   const httpServer = await createHttpServer(options, async (server) => {
     closeUnauthorizedStreams(server, options);
+    checkDeletionAndHoldParameters(server);
     guardDeletions(server, cells);
     await server.register(signalProxy.routes);
     await server.register(zipkinIngestRoutes, { ...options, executor, prefix: '/zipkin' });

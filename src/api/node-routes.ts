@@ -26,7 +26,7 @@ import { changeRoutes } from './query/change-routes.ts';
 import { differenceRoutes } from './query/difference-routes.ts';
 import { eventRoutes } from './query/event-routes.ts';
 import { openApiRoute } from './v1/openapi-route.ts';
-import { checkQueryParameters } from './v1/unknown-parameters.ts';
+import { checkDeletionAndHoldParameters, checkQueryParameters } from './v1/unknown-parameters.ts';
 import { checkSubmittedQueries, queryWarningRoutes } from './query/query-warnings.ts';
 import { SpanReaderFactory } from './query/span-reader.ts';
 import { searchRoutes } from './query/search-routes.ts';
@@ -75,6 +75,7 @@ export async function registerDataRoutes(server: FastifyInstance, options: Statu
   await server.register(clusterRoutes, options);
   await server.register(cellRoutes, options);
   await server.register(archiveRoutes, options);
+  checkDeletionAndHoldParameters(server);
   await server.register(holdRoutes, options);
   await server.register(proofRoutes, options);
   await server.register(backupRoutes, options);

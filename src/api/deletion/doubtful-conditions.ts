@@ -44,7 +44,8 @@ const exactValueAdvice = 'To delete by exactly this value, pass it in --values-f
 /** `where` must be a valid query. Throws `bad-request` with the details of a syntax error. */
 export function rejectDoubtfulCondition(where: string): void {
   const source = new QuerySource(where, new Set());
-  const terms = tokenizeQuery(source).flatMap((token): Term[] => {
+  const tokens = tokenizeQuery(source);
+  const terms = tokens.flatMap((token): Term[] => {
     if (token.kind !== 'spans' || token.value === null) return [];
     const { start, end, condition, value } = token;
     const prefix = where.slice(start, value.start);
@@ -54,6 +55,15 @@ export function rejectDoubtfulCondition(where: string): void {
     badRequest(`nothing was deleted, because ${message}`, {
       details: { position: start, length: end - start, suggestion },
     });
+  const lookback = tokens.find(({ kind }) => kind === 'last');
+  const [, count] =
+    (lookback && /^last[:=]["']?([\d.]+)m["']?$/i.exec(where.slice(lookback.start, lookback.end))) ?? [];
+  if (lookback !== undefined && count !== undefined)
+    throw createError(
+      lookback,
+      `${count}m is ambiguous: use --from ${count}min for minutes, or --from ${count}mo for months`,
+      null,
+    );
   for (const term of terms) {
     const doubt = termChecks
       .values()

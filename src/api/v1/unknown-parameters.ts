@@ -2,7 +2,7 @@
  * Checks the query parameters of the read routes in /api/v1. A report rejects any unknown parameter, because its figures
  * would look like the answer. Other routes ignore one and list it in a response header, unless it is clearly meant as a
  * real parameter. For example, ignoring `?query=error` would return every trace, and the client would conclude that all
- * of them had failed.
+ * of them had failed. Deletions and holds reject any unknown parameter too.
  */
 import type { FastifyInstance } from 'fastify';
 import { badRequest } from '../../common/errors.ts';
@@ -77,6 +77,24 @@ export function checkQueryParameters(server: FastifyInstance): void {
       void reply.header(
         'quorate-ignored-parameters',
         unknownNames.slice(0, maxListedNames).map(encodeURIComponent).join(', '),
+      );
+  });
+}
+
+/**
+ * Rejects the unknown parameters of deletions and holds, because `?to=` or `?tenant=` would be meant to restrict them.
+ * Applies to the routes that are registered afterward.
+ */
+export function checkDeletionAndHoldParameters(server: FastifyInstance): void {
+  server.addHook('preHandler', async ({ query, routeOptions }) => {
+    const route = routeOptions.config.declaration;
+    if (route?.tenantScope !== 'one' || route.method === 'GET') return;
+    const name = Object.keys(query as object).find(
+      (candidate) => !Object.hasOwn(route.query ?? {}, candidate) && !ignoredPattern.test(candidate),
+    );
+    if (name !== undefined)
+      throw badRequest(
+        `unknown parameter ${JSON.stringify(name.slice(0, 64))} for ${route.path}: select the traces in the body, and the tenant with X-Scope-OrgID`,
       );
   });
 }

@@ -48,6 +48,7 @@ test.each([
   ['amount>5 amount<1', null],
   ['user.id=$USER_ID', null],
   ['user.id="${id}"', null],
+  ['user.id=4711 last:6m', null],
   ['duration>500', null],
   ['start>1700000000', null],
 ])('%s is rejected, with the suggestion %s', (where, suggestion) => {
@@ -75,6 +76,7 @@ test.each([
   'user.id!=1 user.id!=2',
   'service:payment -failed=true',
   'tool:pay agent:support',
+  'user.id=4711 last:1h30m',
   '{}',
 ])('%s is accepted', (where) => expect(() => rejectDoubtfulCondition(where)).not.toThrow());
 
@@ -113,6 +115,16 @@ describe.each(['node', 'gateway'] as const)('on a %s', (server) => {
       const response = await postJson({ url }, `/api/v1/${path}`, body);
       expect([response.status, await response.text()]).toEqual([400, expect.stringContaining(advice)]);
     }
+  });
+
+  test.each([
+    ['deletions/found?to=now-1d', { where: 'order=7' }],
+    ['deletions?dryRun=true', { where: 'order=7', confirm: 1 }],
+    ['deletions?tenant=staging', { traceId: first }],
+    ['cluster/holds?tenant=staging', { traceId: first, ticket: 'case 1' }],
+  ])('POST %s is rejected, because its parameter would be ignored', async (path, body) => {
+    const response = await postJson({ url }, `/api/v1/${path}`, body);
+    expect([response.status, await response.text()]).toEqual([400, expect.stringContaining('unknown parameter')]);
   });
 
   test.each([
