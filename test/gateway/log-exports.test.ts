@@ -145,9 +145,11 @@ describe('one cluster', () => {
   );
 
   test("the nodes' --logs setting applies to the records that the gateway passes on", async () => {
-    const gateway = await startGateway(cell.proxyUrl, 'all');
+    const eventsNode = await TestNode.start({ logs: 'events' });
+    onTestFinished(() => eventsNode.stop());
+    const gateway = await startGateway(eventsNode.url, 'all');
     const records = createMixedRecords('node setting');
-    expect(await sendLogs(gateway.url, records)).toEqual(await sendLogs(cell.node.url, records));
+    expect(await sendLogs(gateway.url, records)).toEqual(await sendLogs(eventsNode.url, records));
     expect(await fetchBodies(gateway.url, 'node setting')).toEqual(['event']);
   });
 
@@ -224,13 +226,13 @@ describe('cells that are routed by trace ID', () => {
       traces.map((trace) => ({ trace, id: 's', startNs: timeNs, endNs: timeNs })),
     );
     const { partialSuccess } = await sendLogs(gateway.url, traces.flatMap(createMixedRecords));
-    expect(partialSuccess?.rejectedLogRecords).toBe(String(2 * traces.length));
+    expect(partialSuccess?.rejectedLogRecords).toBe(String(traces.length));
     const owners = new Set<string>();
     for (const trace of traces)
       for (const cell of Object.values(setup.cells)) {
         const hasSpan = await cell.hasTrace(deriveTraceId(trace));
         if (hasSpan) owners.add(cell.name);
-        expect(await fetchBodies(cell.node.url, trace)).toEqual(hasSpan ? ['event'] : []);
+        expect(await fetchBodies(cell.node.url, trace)).toEqual(hasSpan ? ['event', 'ordinary'] : []);
       }
     expect(owners.size).toBe(2);
   });

@@ -70,6 +70,7 @@ async function collect(
 ) {
   const totals = {
     traceIds: [] as string[],
+    undecidedIds: [] as string[],
     spans: 0,
     matching: 0,
     searchedToNs: 0n as bigint | null,
@@ -80,6 +81,7 @@ async function collect(
     if (page === undefined) return { ...totals, traceIds: totals.traceIds.toSorted() };
     expect(totals.searchedToNs, 'only the last page reports that the search is complete').not.toBeNull();
     totals.traceIds.push(...page.traceIds);
+    totals.undecidedIds = page.undecidedIds.toSorted();
     totals.spans += page.spans;
     totals.matching += page.matching;
     totals.searchedToNs = page.searchedToNs;
@@ -184,7 +186,7 @@ test('reports that entries have expired during the search', async () => {
   expect(await collect(cluster, pages, expire)).toMatchObject({ traceIds: toIds(1), hasExpired: true });
 });
 
-test('selects a partly expired trace by the spans that it still has', async () => {
+test('leaves a partly expired trace undecided if its expired spans could exclude it', async () => {
   const cluster = await startCluster({ retention: { ageMs: 60_000, bytes: null } });
   const [node] = cluster.nodes;
   for (let round = 0; round < 8; round += 1) {
@@ -194,7 +196,8 @@ test('selects a partly expired trace by the spans that it still has', async () =
   const criteria = { query: parseQuery('!{service:ledger}'), time: allTime };
   for (const tuning of [rankedTuning, setTuning])
     expect(await collect(cluster, find(getSearches(node), tuning, criteria))).toMatchObject({
-      traceIds: toIds(1, 2, 3),
+      traceIds: [],
+      undecidedIds: toIds(1, 2, 3),
       hasExpired: true,
     });
 });
