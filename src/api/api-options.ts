@@ -28,7 +28,7 @@ import type { TenantRegistry } from './auth/tenant-registry.ts';
 /** Dependencies of the HTTP and gRPC servers, on both a node and a gateway. */
 export interface ServerOptions {
   readonly authorizer: Authorizer;
-  readonly tenants: Pick<TenantRegistry, 'countQuery'>;
+  readonly tenants: Pick<TenantRegistry, 'countQuery' | 'isNamed'>;
   readonly audit: AuditLog;
   /** Null if clients connect without TLS. */
   readonly tls: ClientTls | null;

@@ -81,6 +81,7 @@ export async function registerDataRoutes(server: FastifyInstance, options: Statu
   await server.register(backupRoutes, options);
   const deletionBackend = createNodeDeletionBackend({
     ...options,
+    isNamedTenant: (tenant) => options.tenants.isNamed(tenant),
     listSourceWarnings: (traces, client) => options.ruleChecker.listSourceWarnings({ traces }, client),
   });
   await server.register(deletionRoutes, { ...options, deletionBackend });

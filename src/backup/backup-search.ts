@@ -28,8 +28,10 @@ import { type BackupFile, openBackupFile, readFileBase } from '../recovery/backu
 import { mapAhead, readAhead } from '../recovery/read-ahead.ts';
 import { createGap } from '../service/deletion/gaps.ts';
 import { createJsonStringGap, listJsonProbes } from '../service/deletion/json-strings.ts';
+import { findUndecidedGaps } from '../service/deletion/location-gaps.ts';
 import { applyLogSources, createLogSourceGap } from '../service/deletion/log-sources.ts';
 import { DeletionSearchPlan } from '../service/deletion/search-plan.ts';
+import { SupersededMatchFilter } from '../service/deletion/superseded-matches.ts';
 import type { DeletionCriteria } from '../service/deletion/traces-to-delete.ts';
 import { canMissingDataPreventMatch } from '../service/partial-match.ts';
 import { BlockReader } from '../store/blocks/block-reader.ts';
@@ -115,6 +117,9 @@ export async function searchBackup(
   );
   const matches: BackupMatch[] = [];
   const checkUnknown = plan.createUnknownCheck(time);
+  const selection = applyLogSources(plan.query.traces, options);
+  const supersededMatches = new SupersededMatchFilter(selection, time);
+  const undecidedIds: string[] = [];
   let logSourceGap: DeletionGap | null = null;
   for (const pending = [...candidates]; pending.length > 0;) {
     const batch = new Set(pending.splice(0, candidatesPerPass));
@@ -134,7 +139,7 @@ export async function searchBackup(
       if (block.mayContainAny({ hasFingerprint: (trace) => batch.has(trace) }))
         runSync(visitSelectedTraces(block, visibility.select('both'), (trace) => batch.has(trace), collect));
     });
-    const tallies = new TraceTallies(applyLogSources(plan.query.traces, options), time, traces.size);
+    const tallies = new TraceTallies(selection, time, traces.size);
     const sourceTallies = new TraceTallies(includePlaceholderSpans(plan.query.traces), time, traces.size);
     for (const [row, [key, slices]] of [...traces].entries()) {
       const [traceId, tenant, spans] = [
@@ -144,7 +149,8 @@ export async function searchBackup(
       ];
       for (const each of [tallies, sourceTallies])
         runSync(visitEachSpan(spans, (scope, bytes, fields) => each.add(row, scope, bytes, fields)));
-      if (tallies.isMatch(row))
+      if (tallies.isMatch(row) && runSync(supersededMatches.isUndecided(spans))) undecidedIds.push(traceId);
+      else if (tallies.isMatch(row))
         matches.push({ tenant, traceId, spans: tallies.countSpans(row), matching: tallies.countMatchingSpans(row) });
       else if (sourceTallies.isMatch(row)) logSourceGap ??= createLogSourceGap(traceId);
       else runSync(checkUnknown(traceId, spans));
@@ -160,9 +166,12 @@ export async function searchBackup(
   return {
     matches,
     gaps: [
-      ...[...plan.gaps, ...jsonGaps, ...(logSourceGap === null ? [] : [logSourceGap])].map((gap) =>
-        qualifyGap(gap, backup.location),
-      ),
+      ...[
+        ...plan.gaps,
+        ...jsonGaps,
+        ...findUndecidedGaps(undecidedIds),
+        ...(logSourceGap === null ? [] : [logSourceGap]),
+      ].map((gap) => qualifyGap(gap, backup.location)),
       ...findFileGaps(corruptFiles, backup.location),
     ],
   };

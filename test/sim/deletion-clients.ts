@@ -206,7 +206,14 @@ export class DeletionClients {
     const query = { traces: { kind: 'some', spans: { kind: 'or', operands } }, lastMs: null } as const;
     const committed = traces.filter(({ isCommitted }) => isCommitted);
     const { archive, cluster, deletions } = store;
-    const backend = createNodeDeletionBackend({ store, archive, cluster, deletions, redaction: null });
+    const backend = createNodeDeletionBackend({
+      store,
+      archive,
+      cluster,
+      deletions,
+      redaction: null,
+      isNamedTenant: () => true,
+    });
     const client = { services: null, ...(tenants.isEnabled && { tenants: new Set([tenant]) }) };
     const batches: DeletionMatches[] = [];
     for await (const batch of backend.find({ query, time: allTime }, client, new AbortController().signal))

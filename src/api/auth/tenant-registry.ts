@@ -93,6 +93,11 @@ export class TenantRegistry {
     return this.#usages.size > 0;
   }
 
+  /** Whether the `--auth` file names the tenant. */
+  isNamed(tenant: string): boolean {
+    return this.#config.tenants.has(tenant);
+  }
+
   /** Applies a new configuration. Tenants that remain keep their counters and token buckets. */
   load(config: TenantConfig): void {
     const { tenants } = config;

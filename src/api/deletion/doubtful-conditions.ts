@@ -6,6 +6,7 @@
  */
 import { badRequest } from '../../common/errors.ts';
 import { formatSpanQuery } from '../../query/language/format-query.ts';
+import { isIdentifier, splitIdentifierList } from '../../query/language/identifier-list.ts';
 import { quoteQueryString } from '../../query/language/keywords.ts';
 import { tokenizeQuery } from '../../query/language/lexer.ts';
 import { parseQuery } from '../../query/language/parse-query.ts';
@@ -39,7 +40,7 @@ interface Doubt {
   readonly spelling: string | null;
 }
 
-const exactValueAdvice = 'To delete by exactly this value, pass it in --values-file';
+const exactValueAdvice = 'To delete by exactly this value, write it as ="VALUE" in --values-file';
 
 /** `where` must be a valid query. Throws `bad-request` with the details of a syntax error. */
 export function rejectDoubtfulCondition(where: string): void {
@@ -107,17 +108,20 @@ function checkList(term: Term): Doubt | null {
   // A path or a URL can contain any separator.
   if (kind === 'pattern' || kind === 'any' || /^\/|:\/|\?/.test(text)) return null;
   const content = text.replace(/^\[(.*)\]$|^\{(.*,.*)\}$/s, '$1$2');
-  const items = content
-    .split(isQuoted ? /[\s,;|]+/ : /[,;|]/)
+  const parts = content
+    .split(isQuoted ? /[\s,;]+/ : /[,;|\uff0c\uff1b\uff5c\u3001]/)
     .map((item) => item.replace(/^(["'])(.*)\1$/s, '$2'))
     .filter((item) => item !== '');
-  if (items.length === 0 || items[0] === text) return null;
   // Quoted text, such as a name or a message, has separators of its own. So does a date with a time.
-  const isIdentifier = (item: string): boolean => /^[\w.+-]*[\d@][\w.@+-]*$/.test(item);
-  if (isQuoted && (items.length < 2 || !/[,;|\n]/.test(text) || !items.every(isIdentifier))) return null;
+  const isList = isQuoted
+    ? parts.length > 1 && /[,;\n]/.test(text) && parts.every(isIdentifier)
+    : parts.length > 0 && parts[0] !== text;
+  const identifiers = splitIdentifierList(content);
+  const items = identifiers ?? (isList ? parts : null);
+  if (items === null) return null;
   const values = items.map(quoteUnlessPlain);
   return {
-    message: `the value looks like a list, but would be compared as a whole: join the conditions with \`or\`, or use --values-file. ${isQuoted ? exactValueAdvice : 'If it is one value, quote it'}`,
+    message: `the value looks like a list, but would be compared as a whole: join the conditions with \`or\`, or use --values-file. ${isQuoted || identifiers !== null ? exactValueAdvice : 'If it is one value, quote it'}`,
     spelling: formatList(term, kind === 'prefix' ? values.with(values.length - 1, `${values.at(-1)}*`) : values),
   };
 }

@@ -18,7 +18,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Readable } from 'node:stream';
 import type { DeletionBackend, DeletionMatches } from '../../service/deletion/deletion-backend.ts';
 import { createGap, assertGapsCannotChangeMatches, summarizeGaps } from '../../service/deletion/gaps.ts';
-import { findFileGaps } from '../../service/deletion/location-gaps.ts';
+import { findFileGaps, findUndecidedGaps } from '../../service/deletion/location-gaps.ts';
 import { applyLogSources } from '../../service/deletion/log-sources.ts';
 import { DeletionSearchPlan } from '../../service/deletion/search-plan.ts';
 import type { Principal } from '../../api/auth/authorizer.ts';
@@ -237,7 +237,8 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
       const joinFaults = deduplicateFaults(
         [...joinedResults.values()].flatMap(({ skippedFiles = [] }) => skippedFiles),
       );
-      gaps.push(...findFileGaps(joinFaults), ...searchPlan.gaps);
+      const undecidedIds = [...joinedResults].flatMap(([id, { isUndecided }]) => (isUndecided === true ? [id] : []));
+      gaps.push(...findFileGaps(joinFaults), ...findUndecidedGaps(undecidedIds), ...searchPlan.gaps);
       const joinedOnlyMatches = { traceIds: [] as string[], spans: 0, matching: 0 };
       for (const [id, { isMatch, spans, matching }] of joinedResults) {
         if (!isMatch || foundIds.has(id)) continue;
@@ -274,7 +275,10 @@ export function createFederatedDeletions(options: FederatedDeletionOptions): Del
         nodes: results.flatMap(({ nodes }) => nodes),
         archive: mergePurgeProgress(results),
         backups: results.flatMap(({ backups }) => backups),
-        gaps: [...listSkippedCellGaps(admin), ...holdGaps, ...results.flatMap((result) => result.gaps)],
+        gaps: mergeAbsenceGaps(
+          [...listSkippedCellGaps(admin), ...holdGaps, ...results.flatMap((result) => result.gaps)],
+          admin.cells.length,
+        ),
       };
     },
 
@@ -432,7 +436,12 @@ function mergeAbsenceGaps(gaps: readonly DeletionGap[], cellCount: number): Dele
   const unanimous = [...Map.groupBy(absences, ({ message }) => message).values()].filter(
     ({ length }) => length >= cellCount,
   );
-  return [...others, ...unanimous.flatMap((reports) => reports.slice(0, 1).map(({ cell: _cell, ...gap }) => gap))];
+  return [
+    ...others,
+    ...unanimous.flatMap((reports) =>
+      reports.slice(0, 1).map(({ reason, names, message }) => createGap(reason, names, message)),
+    ),
+  ];
 }
 
 const isSameGap = (a: DeletionGap, b: DeletionGap): boolean =>

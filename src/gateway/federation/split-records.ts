@@ -15,6 +15,7 @@ import { TraceTallies } from '../../query/search/trace-tallies.ts';
 import type { TimeRangeNs } from '../../query/time/time-range.ts';
 import { Visibility } from '../../query/visibility.ts';
 import { canMissingDataPreventMatch } from '../../service/partial-match.ts';
+import { SupersededMatchFilter } from '../../service/deletion/superseded-matches.ts';
 import { CellFanOut, type FanOutOptions } from './fan-out.ts';
 import { readAllPages } from './trace-pages.ts';
 import type { SpanSlice } from '../../query/spans/span-slice.ts';
@@ -33,6 +34,8 @@ export interface JoinedResult {
   readonly spans: number;
   /** The number of spans that meet the query's primary span condition. */
   readonly matching: number;
+  /** Set if the trace is no match, because it matches only by the outcome of a superseded version. */
+  readonly isUndecided?: true;
   /** The unreadable files that prevented the evaluation, if any. */
   readonly skippedFiles?: readonly FileFault[];
 }
@@ -84,5 +87,7 @@ function* tallyTrace(
     if (index % spansPerYield === 0) yield;
   }
   if (!tallies.isMatch(0)) yield* visitMismatch?.(traceId.toHex(), spans) ?? [];
+  else if (yield* new SupersededMatchFilter(traces, time).isUndecided(spans))
+    return { isMatch: false, spans: 0, matching: 0, isUndecided: true };
   return { isMatch: tallies.isMatch(0), spans: tallies.countSpans(0), matching: tallies.countMatchingSpans(0) };
 }

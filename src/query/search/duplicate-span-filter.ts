@@ -3,6 +3,7 @@
  * filter, as in Parquet: each span sets eight bits within one cache line (a "block" in this file), whereas the trace
  * index's Bloom filter would take seven cache misses.
  */
+import { nsPerUs } from '../../common/units.ts';
 import type { SpanFields } from '../../otlp/span-fields.ts';
 import { mix32 } from '../../store/blocks/fingerprint.ts';
 import { getUint32 } from '../../store/record.ts';
@@ -33,9 +34,10 @@ export class DuplicateSpanFilter {
 
   /**
    * Adds a span. `traceRow` is the row number of its trace. Returns false if the trace may already have a span with the
-   * same ID and start time, which is a necessary condition for a duplicate (otlp/trace-merge.ts).
+   * same ID and start microsecond, which is a necessary condition for a copy or a version (otlp/span-versions.ts).
    */
-  add(traceRow: number, bytes: Uint8Array, { spanIdOffset, startLow }: SpanFields): boolean {
+  add(traceRow: number, bytes: Uint8Array, { spanIdOffset, startNs }: SpanFields): boolean {
+    const startLow = Number(BigInt.asUintN(32, startNs / nsPerUs));
     const [idHigh, idLow] = [getUint32(bytes, spanIdOffset), getUint32(bytes, spanIdOffset + 4)];
     const blockHash = mix32(idLow ^ mix32(idHigh ^ mix32(startLow ^ mix32(traceRow))));
     const bitHash = mix32(traceRow ^ mix32(startLow ^ mix32(idHigh ^ mix32(~idLow))));

@@ -41,6 +41,11 @@ import { ensureRanked, restoreDrivingPredicate } from './ranking.ts';
 import type { SearchPosition, SearchRequest } from './search.ts';
 import { RowSet, TraceTallies } from './trace-tallies.ts';
 
+export interface TraceSetRequest extends Pick<SearchRequest, 'traces' | 'time'> {
+  /** Receives at least the matching traces that have several versions of a span. Returning false excludes the trace. */
+  readonly confirmMatch: (traceId: string, spans: readonly SpanSlice[]) => Generator<void, boolean, void>;
+}
+
 export interface TraceSetOptions {
   /** The search gives up if it has more candidates, including the excluded traces. */
   readonly maxTraces: number;
@@ -67,6 +72,8 @@ export type TraceSetState = 'running' | 'finished' | 'abandoned';
 /** One phase of the search. It works until the view's deadline, and resolves with true once it is complete. */
 type Phase = (view: ReadView) => Promise<boolean>;
 
+type RowCheck = (row: number, spans: readonly SpanSlice[]) => Generator<void, boolean, void>;
+
 const raftLogName = '';
 /** Enough for about 20 spans per trace. Beyond that, false positives cause more lookups. */
 const filterBytesPerTrace = 32;
@@ -78,6 +85,7 @@ const spansPerYield = 32;
 export class TraceSetSearch {
   readonly #query: TraceCondition;
   readonly #time: TimeRangeNs;
+  readonly #confirmMatch: TraceSetRequest['confirmMatch'];
   readonly #options: TraceSetOptions;
   /** The excluded traces, followed by the candidates. */
   readonly #table: TraceIdSet;
@@ -90,9 +98,10 @@ export class TraceSetSearch {
   /** The first row that `takeResults` has not examined. */
   #nextResultRow = 0;
 
-  constructor({ traces, time }: Pick<SearchRequest, 'traces' | 'time'>, options: TraceSetOptions) {
+  constructor({ traces, time, confirmMatch }: TraceSetRequest, options: TraceSetOptions) {
     this.#query = traces;
     this.#time = time;
+    this.#confirmMatch = confirmMatch;
     this.#options = options;
     this.#table = new TraceIdSet(options.maxTraces);
   }
@@ -196,6 +205,7 @@ export class TraceSetSearch {
   /** Replaces the tallies of the selected candidates with those of their deduplicated spans. */
   #createLookupPhase(tallies: TraceTallies, isSelected: (row: number) => boolean): Phase {
     const table = this.#table;
+    const confirmRow: RowCheck = (row, spans) => this.#confirmMatch(table.getId(row).toHex(), spans);
     let nextRow = this.#excludedCount;
     function* takeRows(): Generator<void, number[], void> {
       const rows: number[] = [];
@@ -212,7 +222,7 @@ export class TraceSetSearch {
         const spanReaders = await Promise.all(
           rows.map((row) => readTraceSpans(view, Buffer.from(table.getId(row)), cache)),
         );
-        await view.executor.run(replaceTallies(tallies, rows, spanReaders));
+        await view.executor.run(replaceTallies(tallies, rows, spanReaders, confirmRow));
       } while (nextRow < table.size && !isPastDeadline(view));
       return nextRow === table.size;
     };
@@ -269,6 +279,7 @@ function* replaceTallies(
   tallies: TraceTallies,
   rows: readonly number[],
   spanReaders: readonly Generator<void, SpanSlice[], void>[],
+  confirmRow: RowCheck,
 ): Generator<void, void, void> {
   const fields = new SpanFields();
   for (const [position, row] of rows.entries()) {
@@ -280,5 +291,6 @@ function* replaceTallies(
       tallies.add(row, scope, bytes, fields);
       if (index % spansPerYield === 0) yield;
     }
+    if (tallies.isMatch(row) && !(yield* confirmRow(row, spans))) tallies.reset(row);
   }
 }

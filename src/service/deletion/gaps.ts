@@ -28,7 +28,7 @@ const mayRemainReadableByReason: Readonly<Record<DeletionGapReason, boolean>> = 
   cell: true,
   'backup-not-searched': true,
   'other-tenants': true,
-  'unknown-tenant': false,
+  'unknown-tenant': true,
   'hash-key': false,
   'node-down': false,
   'time-range': false,

@@ -95,7 +95,9 @@ export function findTimeGaps({ fromNs, toNs }: TimeRangeNs, hasExpired: boolean)
   return gaps;
 }
 
+export const maxUndecidedIds = 3;
+
 export function findUndecidedGaps(traceIds: readonly string[]): DeletionGap[] {
-  const message = `Some traces were kept, because their expired spans could change whether they match. Examples: ${traceIds.join(', ')}. Delete them by ID, or by a condition without \`!{...}\` and without an upper bound on the trace's duration.`;
+  const message = `Some traces were kept, because their match depends on expired spans, or on a superseded version of a span, such as one that was sent in progress. Examples: ${traceIds.slice(0, maxUndecidedIds).join(', ')}. Delete them by ID, or by a condition that tests no negation, status or duration.`;
   return traceIds.length === 0 ? [] : [createGap('undecided', [], message)];
 }

@@ -37,7 +37,7 @@ import type { TraceService } from '../trace-store.ts';
 import type { ClusterAdmin } from '../../replication/cluster-admin.ts';
 import type { Archive } from '../../archive/archive.ts';
 import type { RedactionRules } from '../../otlp/redaction/redaction-rules.ts';
-import { createUnknownTenantGap, findStoredTenants, hiddenTenantsGap } from './tenant-scope.ts';
+import { createUnknownTenantGap, findStoredTenants, hasStoredData, hiddenTenantsGap } from './tenant-scope.ts';
 import type { StampRules } from '../../otlp/redaction/redaction-stamp.ts';
 import { describeRedaction } from '../../otlp/redaction/recorded-redaction.ts';
 import { reportUnknownTraces } from './unknown-traces.ts';
@@ -54,12 +54,14 @@ interface Options {
     'completedDeletions' | 'deleteTraces' | 'getNodeStatuses' | 'listLaggingNodes' | 'prepareSearch'
   >;
   readonly redaction: RedactionRules | null;
+  /** Whether the settings name a tenant, which then exists even without data. */
+  readonly isNamedTenant?: (tenant: string) => boolean;
   /** Returns why the settings admit no data that meets a condition. */
   readonly listSourceWarnings?: (traces: TraceCondition, client: DeletionClient) => readonly string[];
 }
 
 export function createNodeDeletionBackend(options: Options): DeletionBackend {
-  const { archive, cluster, store, deletions, redaction, listSourceWarnings = () => [] } = options;
+  const { archive, cluster, store, deletions, redaction, isNamedTenant, listSourceWarnings = () => [] } = options;
   const getSearches = ({ tenants }: DeletionClient): SearchService =>
     store.getDeletionSearches(Visibility.forClient({ services: null, tenants }));
   /** Finds the names of tenants. Its traces must never reach a client. */
@@ -116,15 +118,12 @@ export function createNodeDeletionBackend(options: Options): DeletionBackend {
   };
   const findScopeGaps = async (client: DeletionClient, signal: AbortSignal): Promise<DeletionGap[]> => {
     const tenant = requireOneTenant(client);
-    if (tenant === defaultTenant || listTenantDeletions(client).some(({ spans }) => spans > 0)) return [];
-    try {
-      const { tenants } = await findStoredTenants(getSearches(client), { limit: 1 }, signal);
-      return tenants.length === 0 ? [createUnknownTenantGap(tenant)] : [];
-    } catch (error) {
-      // This warning must not make a deletion by ID depend on DuckDB.
-      if (error instanceof QuorateError) return [];
-      throw error;
-    }
+    const isKnown =
+      tenant === defaultTenant ||
+      isNamedTenant?.(tenant) === true ||
+      listTenantDeletions(client).some(({ spans }) => spans > 0) ||
+      (await hasStoredData(getSearches(client), signal));
+    return isKnown ? [] : [createUnknownTenantGap(tenant)];
   };
   return {
     async *find(criteria, client, signal) {
@@ -142,16 +141,18 @@ export function createNodeDeletionBackend(options: Options): DeletionBackend {
         ...(hasRecords ? await findLogSourceGaps(searches, plan.query.traces, criteria, signal) : []),
         ...(await probeForeignHashes(plan, time, searches)),
         ...(await findJsonStringGaps(searches, { query, time }, signal)),
-        ...(await findScopeGaps(client, signal)),
         ...barrierGaps,
         ...findArchiveGaps(archive.status),
       ];
+      let scopeGaps = await findScopeGaps(client, signal);
       const undrainedPeers = barrier.undrainedMembers.filter((id) => id !== store.id);
       for await (const { gaps: readGaps, undecidedIds, ...batch } of findTracesToDelete(
         searches,
         { query: { ...plan.query, traces: applyLogSources(plan.query.traces, criteria) }, time },
         signal,
       )) {
+        // A lookup by ID reaches the archive without DuckDB.
+        if (batch.traceIds.length > 0) scopeGaps = [];
         const createBatch = (): DeletionMatches => ({
           ...batch,
           ...scope,
@@ -159,6 +160,7 @@ export function createNodeDeletionBackend(options: Options): DeletionBackend {
           gaps: [
             ...plan.gaps,
             ...gaps,
+            ...scopeGaps,
             ...findUndecidedGaps(undecidedIds),
             ...findFileGaps(listFaults(readGaps)),
             ...findTimeGaps(time, readGaps.some(isPermanentGap)),
@@ -174,6 +176,8 @@ export function createNodeDeletionBackend(options: Options): DeletionBackend {
       }
     },
     deleteTraces: async (request, client) => {
+      // A list of IDs may not have been previewed.
+      const scopeGaps = request.spans > 0 ? [] : await findScopeGaps(client, new AbortController().signal);
       const deletionNumber = await deletions.deleteTraces({ ...request, tenant: requireOneTenant(client) });
       const completedDeletion = listTenantDeletions(client).findLast(({ deletion }) => deletion === deletionNumber);
       if (completedDeletion === undefined) throw createBugError(`deletion ${deletionNumber} is not in the log`);
@@ -181,6 +185,7 @@ export function createNodeDeletionBackend(options: Options): DeletionBackend {
       // The known faults may be stale: the operator may be retrying after restoring a file, as an earlier gap advised.
       await archive.integrity.recheckNow(listUnsearchedFaults());
       const gaps = [
+        ...scopeGaps,
         ...findNodeGaps(recordedDeletion.nodes, deletions.listLaggingNodes(completedDeletion.index)),
         ...findArchiveGaps(archive.status),
         ...findFileGaps(Visibility.forClient(client).maskFaults(listUnsearchedFaults())),

@@ -3,6 +3,7 @@
  * tenants, so they are discovered by searching for a span or log record of any tenant that is not yet known.
  */
 import type { DeletionGap } from '../../common/api-types.ts';
+import { QuorateError } from '../../common/errors.ts';
 import { type Gap, mergeGaps } from '../../common/gaps.ts';
 import { defaultTenant } from '../../common/tenants.ts';
 import { readTenant } from '../../otlp/provenance.ts';
@@ -48,6 +49,24 @@ export async function findStoredTenants(
     }
   }
   return { tenants: [...known].toSorted(), gaps };
+}
+
+/** An archive that cannot be searched counts as empty, because a deletion by ID must not depend on DuckDB. */
+export async function hasStoredData(searches: DeletionSearchService, signal: AbortSignal): Promise<boolean> {
+  const findsData = async (sources: DeletionSearchService): Promise<boolean> =>
+    (await findStoredTenants(sources, { limit: 1 }, signal)).tenants.length > 0;
+  const logSearches: DeletionSearchService = {
+    readPage: searches.readPage.bind(searches),
+    withContinuationView: searches.withContinuationView.bind(searches),
+    needsArchive: async () => false,
+  };
+  if (await findsData(logSearches)) return true;
+  try {
+    return await findsData(searches);
+  } catch (error) {
+    if (error instanceof QuorateError) return false;
+    throw error;
+  }
 }
 
 /** Reported whether or not other tenants have data, because the client is not allowed to know that. */

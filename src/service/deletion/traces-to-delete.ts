@@ -20,10 +20,13 @@ import {
   type TraceSetOptions,
   TraceSetSearch,
 } from '../../query/search/trace-set-search.ts';
+import type { SpanSlice } from '../../query/spans/span-slice.ts';
 import type { TimeRangeNs } from '../../query/time/time-range.ts';
 import { isMonotoneCondition } from '../partial-match.ts';
 import { decodePageToken, type SearchContinuation } from '../page-token.ts';
 import type { SearchService, SearchPageRequest } from '../searches.ts';
+import { maxUndecidedIds } from './location-gaps.ts';
+import { SupersededMatchFilter } from './superseded-matches.ts';
 
 export interface DeletionCriteria {
   readonly query: Query;
@@ -49,7 +52,7 @@ export interface DeletionCandidates {
 export interface SkippedData {
   /** The gaps of the time range are known only on the last page. */
   readonly gaps: readonly Gap[];
-  /** Some of the partly expired traces that were left out, because their remaining spans do not decide the query. */
+  /** Some of the traces that were left out, because their match depends on expired spans or a superseded version. */
   readonly undecidedIds: readonly string[];
 }
 
@@ -74,7 +77,27 @@ const defaultTuning: DeletionSearchTuning = {
  */
 const rankedCostFraction = 1 / 8;
 
-const maxUndecidedIds = 3;
+/** Collects examples of the traces that a search leaves out. */
+class UndecidedTraces {
+  /** The lowest IDs, so that they do not depend on the order of the search. */
+  ids: readonly string[] = [];
+  readonly #filter: SupersededMatchFilter;
+
+  constructor({ query, time }: DeletionCriteria) {
+    this.#filter = new SupersededMatchFilter(query.traces, time);
+  }
+
+  add(traceId: string): void {
+    this.ids = [...new Set([...this.ids, traceId])].toSorted().slice(0, maxUndecidedIds);
+  }
+
+  /** Returns whether a matching trace may be deleted, and adds it otherwise. */
+  *confirmMatch(traceId: string, spans: readonly SpanSlice[]): Generator<void, boolean, void> {
+    if (!(yield* this.#filter.isUndecided(spans))) return true;
+    this.add(traceId);
+    return false;
+  }
+}
 
 /** `signal` aborts the search. Rejects with the same errors as `SearchService.readPage`. */
 export async function* findTracesToDelete(
@@ -87,10 +110,12 @@ export async function* findTracesToDelete(
   let setSearch: TraceSetSearch | null = null;
   let scanCost: number | null = null;
   let traceCount = 0;
-  for await (const { page, logToken } of readRankedPages(searchService, { query, time }, signal, tuning)) {
+  const undecided = new UndecidedTraces({ query, time });
+  const confirmMatch = (traceId: string, spans: readonly SpanSlice[]) => undecided.confirmMatch(traceId, spans);
+  for await (const { page, logToken } of readRankedPages(searchService, { query, time }, undecided, signal, tuning)) {
     yield page;
     if (!canUseSetSearch || logToken === null) continue;
-    setSearch ??= new TraceSetSearch({ traces: query.traces, time }, tuning);
+    setSearch ??= new TraceSetSearch({ traces: query.traces, time, confirmMatch }, tuning);
     setSearch.exclude(page.traceIds);
     traceCount += page.traceIds.length;
     if (traceCount < tuning.tracesPerPage) continue;
@@ -98,7 +123,8 @@ export async function* findTracesToDelete(
     if (continuation === null) throw createBugError('a page token has no continuation');
     scanCost ??= await measureScanCost(searchService, continuation, tuning);
     if (traceCount < rankedCostFraction * scanCost) continue;
-    if (yield* readSetPages(searchService, { query, setSearch, continuation, lastPage: page }, signal, tuning)) return;
+    const state = { query, setSearch, continuation, undecided, lastPage: page };
+    if (yield* readSetPages(searchService, state, signal, tuning)) return;
     canUseSetSearch = false;
     setSearch = null;
   }
@@ -118,6 +144,7 @@ interface SetSearchState {
   readonly query: Query;
   readonly setSearch: TraceSetSearch;
   readonly continuation: SearchContinuation;
+  readonly undecided: UndecidedTraces;
   /** The last page of the ranked search. */
   readonly lastPage: DeletionCandidates & SkippedData;
 }
@@ -125,7 +152,7 @@ interface SetSearchState {
 /** Yields the remaining traces. Returns false, without having yielded any, if the ranked search must find them. */
 async function* readSetPages(
   searchService: DeletionSearchService,
-  { query, setSearch, continuation, lastPage }: SetSearchState,
+  { query, setSearch, continuation, undecided, lastPage }: SetSearchState,
   signal: AbortSignal,
   { tracesPerPage }: DeletionSearchTuning,
 ): DeletionPages<boolean> {
@@ -151,7 +178,7 @@ async function* readSetPages(
   for (;;) {
     const { result } = await runStep((view) => view.executor.run(setSearch.takeResults(tracesPerPage, view.isDeleted)));
     const { isLast, ...batch } = result;
-    yield { ...lastPage, ...batch, ...(isLast && { searchedToNs: null, gaps }) };
+    yield { ...lastPage, ...batch, undecidedIds: undecided.ids, ...(isLast && { searchedToNs: null, gaps }) };
     if (isLast) return true;
   }
 }
@@ -160,6 +187,7 @@ async function* readSetPages(
 async function* readRankedPages(
   searchService: DeletionSearchService,
   { query, time }: DeletionCriteria,
+  undecided: UndecidedTraces,
   signal: AbortSignal,
   { tracesPerPage }: DeletionSearchTuning,
 ): AsyncGenerator<{ readonly page: DeletionCandidates & SkippedData; readonly logToken: string | null }, void, void> {
@@ -167,13 +195,14 @@ async function* readRankedPages(
     new MatchingSpanCollector(query.traces, { order: 'newest', maxSpansPerTrace: 0, columns: [] });
   let collector = createCollector();
   let gaps: readonly Gap[] = [];
-  const undecidedIds = new Set<string>();
   for await (const { traces, end, includesArchive } of readSearchPages(searchService, { query, time }, signal, {
     limit: tracesPerPage,
-    visit: (...trace) => collector.visit(...trace),
-    onUndecided: (traceId) => {
-      if (undecidedIds.size < maxUndecidedIds) undecidedIds.add(traceId);
+    *visit(traceId, spans, rankNs, range): Generator<void, boolean, void> {
+      if (!(yield* undecided.confirmMatch(traceId, spans))) return false;
+      yield* collector.visit(traceId, spans, rankNs, range);
+      return true;
     },
+    onUndecided: (traceId) => undecided.add(traceId),
   })) {
     gaps = mergeGaps(gaps, end.gaps);
     const page = {
@@ -182,7 +211,7 @@ async function* readRankedPages(
       matching: traces.reduce((sum, { traceId }) => sum + collector.takeMatches(traceId).matches, 0),
       searchedToNs: end.searchedToNs,
       gaps,
-      undecidedIds: [...undecidedIds],
+      undecidedIds: undecided.ids,
     };
     collector = createCollector();
     yield { page, logToken: includesArchive ? null : end.next };

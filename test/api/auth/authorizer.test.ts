@@ -55,7 +55,7 @@ beforeAll(async () => {
   const audit = new AuditLog({ clock, logger });
   const deps = {
     authorizer: denyAllAuthorizer,
-    tenants: { countQuery: () => undefined },
+    tenants: { countQuery: () => undefined, isNamed: () => false },
     audit,
     metrics: new ServerMetrics(),
     limits,

@@ -21,6 +21,7 @@ const auth = writeAuthFile(join(directory, 'auth.json'), {
     createTokenEntry('shop', roles, { tenants: ['shop'] }),
     createTokenEntry('home', roles, { tenants: ['default'] }),
     createTokenEntry('plain', roles),
+    createTokenEntry('empty', roles, { tenants: ['empty'] }),
   ],
 });
 const createHeaders = (client: string, tenant: string | null): Record<string, string> => ({
@@ -84,9 +85,20 @@ describe.each(['a node', 'a gateway', 'a gateway with --auth', 'a gateway with c
       expect(
         gaps.filter(({ reason }) => reason !== 'backups').map(({ reason, names }) => [reason, ...names].join(' ')),
       ).toEqual(expected);
-      expect(complete).toBe(true);
+      expect(complete).toBe(expected.length === 0);
     },
   );
+
+  test('a deletion by ID in a misspelled tenant is incomplete', async () => {
+    const traceId = deriveTraceId('shop');
+    expect(await request('deletions', createHeaders('any', 'sohp'), { traceId })).toMatchObject({ complete: false });
+    const response = await fetch(`${urls.get(server)}/api/v1/deletions`, {
+      method: 'POST',
+      headers: { ...createHeaders('any', 'sohp'), 'content-type': 'application/octet-stream' },
+      body: Buffer.from(traceId, 'hex'),
+    });
+    expect(await response.json()).toMatchObject({ complete: false });
+  });
 
   test.each([
     ['deletions/found', { where: 'user=ada' }],
@@ -154,6 +166,16 @@ test.each([
     ]);
   }
   expect(await runCli([...args, '--tenant', 'default'])).toMatchObject({ code: 0 });
+});
+
+test.each([
+  ['empty', 0],
+  ['shpo', 1],
+])('a deletion in tenant %s, which has no data, exits with code %i', async (tenant, code) => {
+  const tokenFile = join(directory, 'any.token');
+  writeFileSync(tokenFile, deriveTestToken('any'));
+  const flags = ['--tenant', tenant, '--url', urls.get('a node') ?? '', '--token-file', tokenFile];
+  expect(await runCli(['trace', 'delete', '--where', 'user=ada', ...flags])).toMatchObject({ code });
 });
 
 test('--all-tenants deletes in every tenant, and fails if the client cannot reach one', async () => {

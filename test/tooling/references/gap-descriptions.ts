@@ -305,12 +305,13 @@ export const deletionGapDescriptions: Readonly<Record<DeletionGapReason, GapDesc
   undecided: {
     action: 'change',
     meaning:
-      'Part of a trace has expired, and could change whether the trace matches a condition such as `!{error}` or `trace<1s`. A search omits the trace, and it is not deleted.',
-    remedy: 'Delete the trace by its ID, or by a condition that its remaining spans decide.',
+      'Part of a trace has expired, and could change whether the trace matches a condition such as `!{error}` or `trace<1s`. A search omits the trace, and it is not deleted. Neither is a trace that matches only by the status, the duration or a negated test of a [superseded version](explore.md#spans-that-were-sent-more-than-once) of a span, although a search lists it.',
+    remedy: 'Delete the trace by its ID, or by a condition that tests only stored values, such as `user.id=4711`.',
   },
   'unknown-tenant': {
     action: 'change',
-    meaning: 'The selected tenant has no data, and has never deleted any spans.',
+    meaning:
+      "The selected tenant has no data, has never deleted any spans, and is not named in the nodes' `--auth` file.",
     remedy: 'Check its name with `quorate tenants`.',
   },
 };

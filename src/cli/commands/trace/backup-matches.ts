@@ -75,6 +75,7 @@ export async function addBackupMatches(
     const preview = { traces: 0, spans: 0, matching: 0, uncopied: [], gaps: [], tenants: [tenant] };
     const search = searches.get(tenant) ?? (allTenants ? { tenant, preview, traceIds: new TraceIdList() } : undefined);
     const message = `A backup has matches in tenant ${tenant} too. Repeat the deletion with --all-tenants, or limit it with --tenant.`;
+    gaps = gaps.filter(({ reason, names }) => reason !== 'unknown-tenant' || !names.includes(tenant));
     if (search === undefined) gaps.push(createGap('other-tenants', [tenant], message));
     else searches.set(tenant, await addMatches(url, search, tenantMatches));
   }

@@ -5,6 +5,7 @@
  */
 import { extractTraceId, invalidTraceIdMessage } from '../../../otlp/trace-id.ts';
 import { ConfigError, readFlagFile } from '../../../config/settings.ts';
+import { splitIdentifierList } from '../../../query/language/identifier-list.ts';
 import { readTextFile } from '../../files.ts';
 
 interface Row {
@@ -12,6 +13,8 @@ interface Row {
   readonly line: number;
   /** Without quotes and surrounding spaces. At least one is not empty. */
   readonly cells: readonly string[];
+  /** The cells that are written as `="text"`, which is how a spreadsheet marks literal text. */
+  readonly literals: readonly string[];
 }
 
 class RowError extends Error {
@@ -94,6 +97,7 @@ export function parseValueList(text: string, key: string): string[] {
     ) ?? [];
   if (unlisted !== undefined) throw new RowError(unlisted, 'a value precedes the header: move the header to the top');
   return items.map(([row, cell]) => {
+    if (row.literals.includes(cell) && splitIdentifierList(cell) !== null) return cell;
     const advice = getNumberAdvice(cell);
     if (advice !== '') throw new RowError(row, `${quote(cell)} looks like a reformatted number${advice}`);
     // Applications record these for everyone who has no value.
@@ -104,6 +108,11 @@ export function parseValueList(text: string, key: string): string[] {
       throw new RowError(
         row,
         `${quote(cell)} has a bullet, a comment, brackets or the key: leave only the value, or delete it with --where`,
+      );
+    if (splitIdentifierList(cell) !== null)
+      throw new RowError(
+        row,
+        `${quote(cell)} looks like a list: put each value on its own line. If it is one value, write it as =${quote(cell)}`,
       );
     if (cell.startsWith("'"))
       throw new RowError(row, `${quote(cell)} starts with an apostrophe: remove it, or delete the value with --where`);
@@ -167,7 +176,7 @@ function findColumn(text: string, names: readonly string[]): Column | null {
 /** Splits CSV (RFC 4180) at any character of `separators`. Omits empty rows, comments and Excel's `sep=` line. */
 function splitRows(text: string, separators: string): Row[] {
   const cellPattern = new RegExp(
-    String.raw` *(?:=?"(?<quoted>(?:[^"]|"")*)" *(?=[${separators}\r\n]|$)|(?<plain>[^${separators}\r\n]*))(?<end>\r\n?|[^]|$)`,
+    String.raw` *(?:(?<marker>=)?"(?<quoted>(?:[^"]|"")*)" *(?=[${separators}\r\n]|$)|(?<plain>[^${separators}\r\n]*))(?<end>\r\n?|[^]|$)`,
     'y',
   );
   const skippedPattern = /(?:#(?: [^\r\n]*)?|sep=.)(?:\r\n?|\n|$)/y;
@@ -175,18 +184,20 @@ function splitRows(text: string, separators: string): Row[] {
   for (let offset = 0, line = 1; offset < text.length;) {
     const start = offset;
     const cells: string[] = [];
+    const literals: string[] = [];
     skippedPattern.lastIndex = offset;
     if (skippedPattern.test(text)) offset = skippedPattern.lastIndex;
     else
       for (let hasMore = true; hasMore;) {
         cellPattern.lastIndex = offset;
-        const { quoted, plain = '', end = '' } = cellPattern.exec(text)?.groups ?? {};
+        const { marker, quoted, plain = '', end = '' } = cellPattern.exec(text)?.groups ?? {};
         offset = cellPattern.lastIndex;
         const cell = quoted?.replaceAll('""', '"') ?? plain;
         cells.push(cell.replaceAll(/^[\s\p{Cf}]+|[\s\p{Cf}]+$/gu, '').replace(/^\u201c(.*)\u201d$/, '$1'));
+        if (marker !== undefined) literals.push(cell);
         hasMore = end !== '' && separators.includes(end);
       }
-    if (cells.some((cell) => cell !== '')) rows.push({ line, cells });
+    if (cells.some((cell) => cell !== '')) rows.push({ line, cells, literals });
     line += text.slice(start, offset).match(/\r\n?|\n/g)?.length ?? 0;
   }
   return rows;

@@ -439,7 +439,6 @@ async function assertServerAgrees(url: string, bodies: readonly object[], isVerb
 
 function formatNoMatch(gaps: readonly DeletionGap[]): string {
   if (!summarizeGaps(gaps).complete) return 'No matching trace was found, but the search was incomplete.';
-  if (gaps.some(({ reason }) => reason === 'unknown-tenant')) return 'No trace matches.';
   if (gaps.some(({ reason }) => reason === 'time-range')) return 'No trace matches in this time range.';
   if (gaps.some(({ reason }) => reason === 'hash-key')) return 'No trace matches the value or its current hash.';
   return 'No trace matches, so there is nothing to delete.';
@@ -489,8 +488,8 @@ function printResult(result: DeletionResult, gaps: readonly DeletionGap[]): void
   );
 }
 
-function formatGap({ reason, mayRemainReadable, cell, message }: DeletionGap): string {
-  const label = mayRemainReadable ? 'Incomplete' : reason === 'unknown-tenant' ? 'Warning' : 'Note';
+function formatGap({ mayRemainReadable, cell, message }: DeletionGap): string {
+  const label = mayRemainReadable ? 'Incomplete' : 'Note';
   return sanitizeForTerminal(`${label}${cell === undefined ? '' : ` (cell ${cell})`}: ${message}`);
 }
 
