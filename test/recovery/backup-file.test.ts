@@ -141,7 +141,7 @@ test.each<[label: string, files: readonly BackupFile[], until: RestorePoint, fir
   expect(restored.losses).toContainEqual(expect.stringContaining('the spans stored'));
 });
 
-test('a restore reads no file after its end that the lists cover, and the others once, apart from the last', async () => {
+test('a restore skips the files after its end that the lists cover, except for the policy of the newest', async () => {
   const reads: number[] = [];
   const files = [1, 2, 3, 4, 5, 6].map((index): BackupFile => {
     const file = createFile(index, index);
@@ -149,7 +149,7 @@ test('a restore reads no file after its end that the lists cover, and the others
     return { ...file, read, bytes: 1_000, hasTrim: false, endTimeMs: entries[index - 1]?.timeMs ?? 0 };
   });
   await restore({ files, until: { timeMs: entries[2]?.timeMs ?? 0 }, listsThrough: 6 });
-  expect(reads.filter((index) => index > 4)).toEqual([]);
+  expect(reads.filter((index) => index > 4)).toEqual([6]);
   expect(reads.filter((index) => index === 2)).toHaveLength(1);
 });
 

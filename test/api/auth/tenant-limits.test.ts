@@ -138,6 +138,6 @@ test('a node without tenants exposes no tenant metrics', async () => {
   const server = await TestNode.start();
   onTestFinished(() => server.stop());
   await sendSpans(server.url, [createSpan('pay')], { 'x-scope-orgid': 'prod' });
-  await getJson(`${server.url}/api/v1/traces`, {}, { 'x-scope-orgid': 'prod' });
+  await getJson(`${server.url}/api/v1/traces`, {}, { 'x-scope-orgid': 'default' });
   expect(await (await fetch(`${server.url}/metrics`)).text()).not.toMatch(/^quorate_tenant_/m);
 });

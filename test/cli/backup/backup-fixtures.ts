@@ -147,9 +147,10 @@ export class ExpiringNode {
   }
 }
 
-/** Starts a node on the restored data if the restore succeeds. */
+/** Starts a node on the restored data if the restore succeeds. The node drops the safety policy that it inherits. */
 export async function restore(place: BackupPlace, ...flags: string[]): Promise<CliResult & { readonly url: string }> {
   const data = createTestDirectory('restored');
   const result = await place.quorate('restore', '--from', place.location, '--data', data, ...flags);
-  return { ...result, url: result.code === 0 ? (await ExpiringNode.start({}, data)).url : '' };
+  const policyConfirmations = /--confirm-policy-change (\S+)/.exec(result.stdout)?.[1]?.split(',') ?? [];
+  return { ...result, url: result.code === 0 ? (await ExpiringNode.start({ policyConfirmations }, data)).url : '' };
 }

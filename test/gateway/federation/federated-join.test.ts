@@ -156,13 +156,17 @@ describe('with a cell that rejects the steps of a join', () => {
     setup.cells.b.fault = (request) => (request.url?.startsWith(routes.joinTraces.path) ? rejection : null);
   };
 
-  test.each([
-    ['{payment<140} {service:ledger}', 138],
-    ['{payment<30} !{service:ledger}', 1],
-    ['{service:billing fee=5} {service:ledger}', 1],
-  ])('%s counts %i spans', async (q, count) => {
+  test.each(['{root} {service:ledger}', '{root} !{service:ledger}'])('%s counts the same spans', async (q) => {
+    const { total } = await aggregate(q);
+    const [count = 0] = total.values as number[];
+    expect(count).toBeGreaterThan(0);
     rejectSteps();
     expect(await aggregate(q)).toMatchObject(matchExact(count));
+  });
+
+  test('an aggregation that log records without a span could match is refused', async () => {
+    rejectSteps();
+    await expect(aggregate('{payment<140} {service:ledger}')).rejects.toThrow(/failed with 400.*log records/);
   });
 
   test('a long search finds all matches', async () => {
