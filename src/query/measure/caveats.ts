@@ -33,6 +33,9 @@ export const caveats = {
 /** Amounts of the operand are in an array of maps, and cannot be paired with the keys and conditions of their elements. */
 export const toMapArrayCaveat = (operand: string): string => `map-array ${JSON.stringify(operand)}`;
 
+/** Several amounts of the operand share several values of a key, and nothing shows which belong together. */
+export const toParallelListCaveat = (operand: string): string => `parallel-lists ${JSON.stringify(operand)}`;
+
 const toRootOperandCaveat = (operand: string): string => `root-operand ${JSON.stringify(operand)}`;
 
 /**
@@ -83,11 +86,17 @@ export function rejectWrongResults(found: ReadonlySet<string>, measures: readonl
       'unavailable',
       'a cell that runs release 1.2.0 counts every version of a span that was sent with different contents: finish its upgrade',
     );
-  for (const measure of measures)
-    if ('operand' in measure && found.has(toMapArrayCaveat(measure.operand)))
+  for (const measure of measures) {
+    if (!('operand' in measure)) continue;
+    if (found.has(toMapArrayCaveat(measure.operand)))
       throw badRequest(
         `some values of ${measure.operand} are in an array of maps whose elements cannot be told apart, as in a resource, a scope or the body of a log record: remove the keys and conditions that read this array, or send it as an attribute of the span, event or record`,
       );
+    if ((measure.kind === 'sum' || measure.kind === 'avg') && found.has(toParallelListCaveat(measure.operand)))
+      throw badRequest(
+        `a span has several values both of ${measure.operand} and of a key, so each of its amounts would count in all of those groups: remove that key, or send each amount together with its key, in an event or as an element of an array of maps`,
+      );
+  }
 }
 
 /** `found` has the caveats of all tables of an aggregation. */

@@ -21,7 +21,7 @@ import { Kernel } from '../vector/kernel.ts';
 import { decodeKeyValues } from '../vector/key-values.ts';
 import { type Address, none, type Vector } from '../vector/operators.ts';
 import { rejected, unresolved } from '../vector/vector-constants.ts';
-import { caveats } from './caveats.ts';
+import { caveats, toParallelListCaveat } from './caveats.ts';
 import { createGroupFilter, type GroupFilter, isOversized, listGroupKeys, measureGroupProduct } from './group-keys.ts';
 import type { MeasurePlan } from './measure-plan.ts';
 import type { Amount } from '../accumulators/number-summary.ts';
@@ -181,6 +181,11 @@ export class MeasureTable {
   /** Adds the amounts of one span or, without `isNewSpan`, amounts that count toward no further span. */
   addAmounts(rows: readonly number[], position: number, amounts: readonly Amount[], isNewSpan = true): void {
     for (const row of rows) this.rows.addAmounts(row, position, amounts, isNewSpan);
+  }
+
+  /** Records that several amounts of the number at `position` in the plan share several values of a key. */
+  reportParallelLists(position: number): void {
+    this.caveats.add(toParallelListCaveat((this.plan.numbers[position] as MeasurePlan['numbers'][number]).operand));
   }
 
   /** Adds durations from rollups to the first amount. Afterward, only its percentiles are meaningful. */

@@ -6,7 +6,12 @@ import { statusCode, traceIdBytes } from '../../otlp/constants.ts';
 import { bodyKey } from '../../otlp/logs/stored-record.ts';
 import { type SpanFields, statusTag } from '../../otlp/span-fields.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
-import { createGroupValueReader, type KeyReader, type RootValueReader } from '../values/group-values.ts';
+import {
+  createGroupValueReader,
+  hasSeveralValues,
+  type KeyReader,
+  type RootValueReader,
+} from '../values/group-values.ts';
 import { getRootKey, type GroupKey, parseGroupKey } from '../language/group-key.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { Orphan } from '../records/orphan-scan.ts';
@@ -84,7 +89,10 @@ export class SpanMeasurer {
         plan,
         condition ?? fromPortableCondition(plan.amountCondition),
         plan.keys.map((key) => createGroupValueReader(key, readRoot)),
-        (operand) => void table.caveats.add(toMapArrayCaveat(operand)),
+        {
+          onUnpaired: (operand) => void table.caveats.add(toMapArrayCaveat(operand)),
+          onParallelLists: (position) => table.reportParallelLists(position),
+        },
       );
   }
 
@@ -123,6 +131,7 @@ export class SpanMeasurer {
         const amounts = paired === null && reader !== null ? reader.read(scope, bytes, fields) : [];
         if (amounts.length > 0)
           table.addAmounts((rows ??= table.openRows(keyValues, step)), position, amounts, isCounted);
+        if (amounts.length > 1 && keyValues.some(hasSeveralValues)) table.reportParallelLists(position);
       }
     }
     let lastPosition = -1;

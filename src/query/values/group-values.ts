@@ -45,6 +45,9 @@ import { labelScopeKeys } from '../rollups/span-labels.ts';
  */
 export type SpanGroupValues = readonly string[] | null;
 
+export const hasSeveralValues = (values: SpanGroupValues): values is readonly string[] =>
+  values !== null && values.length > 1;
+
 export interface GroupValueReader {
   /** The fields that `read` needs. */
   readonly projection: SpanProjection;
@@ -239,21 +242,26 @@ export class KeyReader implements GroupValueReader {
   /**
    * Returns a function that gives the values for the amounts of one event, link or log record, identified by its offset.
    * It inherits a key that it lacks from the span, but not from other events. Null stands for the span's own amounts,
-   * which take the values of the events only if the span has none.
+   * which take the values of the events only if the span has none. All owners that inherit a key get the same array.
    */
   readByOwner(scope: BlockScope, bytes: Buffer, fields: SpanFields): (ownerStart: number | null) => SpanGroupValues {
-    const attributes = this.#attributes.map((attribute) => ({
-      inherited: attribute.readOwn(bytes, fields) ?? attribute.readInherited(scope),
-      nested: new Map(attribute.readNested(bytes, fields).map(({ start, values }) => [start, values])),
-    }));
+    const attributes = this.#attributes.map((attribute) => {
+      const inherited = attribute.readOwn(bytes, fields) ?? attribute.readInherited(scope);
+      return {
+        inherited: inherited && toGroupValues(inherited),
+        nested: new Map(attribute.readNested(bytes, fields).map(({ start, values }) => [start, values])),
+      };
+    });
+    let fallback: SpanGroupValues = null;
     return (ownerStart) => {
       for (const { inherited, nested } of attributes) {
-        const values = nested.get(ownerStart ?? -1) ?? inherited;
-        if (values !== null) return toGroupValues(values);
+        const own = nested.get(ownerStart ?? -1);
+        if (own !== undefined) return toGroupValues(own);
+        if (inherited !== null) return inherited;
       }
       return ownerStart === null
         ? this.read(scope, bytes, fields)
-        : (this.#fallback?.read(scope, bytes, fields) ?? null);
+        : (fallback ??= this.#fallback?.read(scope, bytes, fields) ?? null);
     };
   }
 }

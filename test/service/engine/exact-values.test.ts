@@ -5,13 +5,14 @@ import { parseMeasure } from '../../../src/common/measures.ts';
 import { nsPerMinute } from '../../../src/common/units.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { getPrimarySpanCondition } from '../../../src/query/language/query-rewrites.ts';
+import { everySpan, type SpanCondition } from '../../../src/query/language/query.ts';
 import { measureSpans } from '../../../src/service/measure-spans.ts';
 import type { NaiveSpan } from '../../query/naive-search.ts';
 import { type PlainAttributes, type PlainValue, toAnyValue, toKeyValues } from '../../support/json-logs.ts';
 import { SeededRandom, testSeed } from '../../support/seeded-random.ts';
 import { encodeJsonExport, EngineCluster, openNode, packingNode } from './engine-cluster.ts';
 import { NaiveStore } from './naive-store.ts';
-import { sumHundredths, toSumsByKey } from './naive-values.ts';
+import { catchParallelLists, sumHundredths, toSumsByKey } from './naive-values.ts';
 import { createResource, createSpan, lastHour, listNumbers, toSpanId } from './plain-spans.ts';
 
 type Measure = (query: string, measures: readonly string[], ...by: string[]) => Promise<AggregateResponse>;
@@ -59,10 +60,13 @@ async function store(exports: readonly (readonly NaiveSpan[])[], ...logExports: 
       by,
       limit: 99,
     };
-    const results: AggregateResponse[] = [];
-    for (const { runningStore } of [open, packed])
-      results.push((await cluster.scheduler.complete(measureSpans(runningStore, 'stale', request))).result);
+    const results: unknown[] = [];
+    for (const { runningStore } of [open, packed]) {
+      const response = cluster.scheduler.complete(measureSpans(runningStore, 'stale', request));
+      results.push(await response.then(({ result }) => result).catch((error: unknown) => error));
+    }
     expect(results[1], `${query}: ${measures.join()} by ${by.join()}`).toEqual(results[0]);
+    if (results[0] instanceof Error) throw results[0];
     return results[0] as AggregateResponse;
   };
 }
@@ -261,6 +265,42 @@ test('an amount in an array of maps has the keys and conditions of its own eleme
   }
 });
 
+test('a sum or an average is rejected if several amounts of a span share several values of a key', async () => {
+  const cents = [100, 900];
+  const cur = ['EUR', 'JPY'];
+  const amounts = cents.map((value) => ({ cents: value }));
+  const tagged = cents.map((value) => ({ cents: value, cur }));
+  const logged = createPayment('record', {});
+  const rejected = {
+    span: createPayment('span', { cents, cur }),
+    event: createPayment('event', {}, { cents, cur }),
+    record: logged,
+    keysInEvents: createPayment('keysInEvents', { cents }, { cur: 'EUR' }, { cur: 'JPY' }),
+    amountsInEvents: createPayment('amountsInEvents', { cur }, ...amounts),
+  };
+  const accepted = [
+    createPayment('scalar', { cents: 1_000, cur }),
+    createPayment('oneKey', { cents, cur: ['EUR', 'EUR'] }),
+    createPayment('taggedEvents', {}, ...tagged),
+    createPayment('elements', { pay: tagged, cur }),
+  ];
+  const measure = await store([Object.values(rejected), accepted], [createRecord(logged, { cents, cur })]);
+  const refusal = { code: 'bad-request', message: expect.stringContaining('several values') };
+  for (const service of Object.keys(rejected)) {
+    for (const name of ['sum(cents)', 'avg(cents)'])
+      await expect(measure(`service:${service}`, [name], 'cur'), service).rejects.toMatchObject(refusal);
+    expect(toTable(await measure(`service:${service}`, ['sum(cents)'], 'service'))).toEqual({ [service]: 1_000 });
+    expect(toTable(await measure(`service:${service}`, ['count'], 'cur'))).toEqual({ EUR: 1, JPY: 1 });
+  }
+  for (const by of [['cur'], ['cur', 'pay.cur']])
+    await expect(measure('service:elements', ['sum(pay.cents)'], ...by)).rejects.toMatchObject(refusal);
+  const inBoth = { EUR: 1_000, JPY: 1_000 };
+  expect(toTable(await measure('service:scalar', ['sum(cents)'], 'cur'))).toEqual(inBoth);
+  expect(toTable(await measure('service:oneKey', ['sum(cents)'], 'cur'))).toEqual({ EUR: 1_000 });
+  expect(toTable(await measure('service:taggedEvents', ['sum(cents)'], 'cur'))).toEqual(inBoth);
+  expect(toTable(await measure('service:elements', ['sum(pay.cents)'], 'pay.cur'))).toEqual(inBoth);
+});
+
 test('a measure of root.KEY that has no value is marked, and its warning gives a query that works', async () => {
   const root = createPayment('web', { fee: 5 });
   const child = { ...createPayment('pay', {}), traceId: root.traceId, parentSpanId: root.spanId ?? '' };
@@ -312,26 +352,33 @@ test(`adding a measure or a key changes no other total (seed ${testSeed})`, asyn
       ),
     );
   const pickAttributes = (oneIn: number): Attributes => [pickValues(oneIn), pickValues(6)];
+  const sumByCurrency = (source: NaiveStore, condition: SpanCondition = everySpan) =>
+    sumHundredths(source.listVisible({ services: null }), { amount: 'amount', key: 'currency', condition });
   const records: object[] = [];
   const exports = listNumbers(12).map((n) => {
     const resource = { attributes: encode({ 'service.name': random.pick(['shop', 'till']), ...pickValues(5) }) };
-    return listNumbers(8).map(() => {
+    return listNumbers(8).flatMap(() => {
       // Half of the exports have only plain spans, which stay in columns.
       const [eventCount, recordCount] = n < 6 ? [0, 0] : [random.below(3), random.pick([0, 0, 3])];
       const span = {
         ...createPayment('', pickAttributes(3), ...listNumbers(eventCount).map(() => pickAttributes(2))),
         resource,
       };
-      oracle.addSpan(span, 'default', '');
-      for (const id of listNumbers(recordCount)) {
-        const record = createRecord(span, pickValues(2));
-        records.push(record);
-        oracle.addRecord(
-          { span, tenant: 'default', writers: new Set() },
-          { event: { attributes: record.attributes }, writer: '', id: String(id) },
-        );
-      }
-      return span;
+      const ownRecords = listNumbers(recordCount).map(() => createRecord(span, pickValues(2)));
+      const addTo = (target: NaiveStore): NaiveStore => {
+        target.addSpan(span, 'default', '');
+        for (const [id, { attributes }] of ownRecords.entries())
+          target.addRecord(
+            { span, tenant: 'default', writers: new Set() },
+            { event: { attributes }, writer: '', id: String(id) },
+          );
+        return target;
+      };
+      // One span with parallel lists would have nearly every sum rejected.
+      if (sumByCurrency(addTo(new NaiveStore())) === null) return [];
+      addTo(oracle);
+      records.push(...ownRecords);
+      return [span];
     });
   });
   const measure = await store(exports, records);
@@ -357,12 +404,7 @@ test(`adding a measure or a key changes no other total (seed ${testSeed})`, asyn
   ];
   const keys = ['service', 'currency', 'seat', 'amount', 'event.name', 'root.currency', 'trace'];
   for (const query of queries) {
-    const condition = getPrimarySpanCondition(parseQuery(query).traces);
-    const expected = sumHundredths(oracle.listVisible({ services: null }), {
-      amount: 'amount',
-      key: 'currency',
-      condition,
-    });
+    const expected = sumByCurrency(oracle, getPrimarySpanCondition(parseQuery(query).traces));
     expect(toSumsByKey(await measure(query, ['sum(amount)'], 'currency')), query).toEqual(expected);
     for (let round = 0; round < 3; round += 1) {
       const [first, second, by] = [
@@ -372,7 +414,9 @@ test(`adding a measure or a key changes no other total (seed ${testSeed})`, asyn
       ];
       const label = `${query}: ${first} beside ${second} by ${by.join()}`;
       const { spans, values } = (await measure(query, [first])).total;
-      const { total } = await measure(query, [first, second], ...by.slice(0, round));
+      const grouped = await measure(query, [first, second], ...by.slice(0, round)).catch(catchParallelLists);
+      if (grouped === null) continue;
+      const { total } = grouped;
       expect([total.spans, total.values[0]], label).toEqual([spans, values[0]]);
     }
   }

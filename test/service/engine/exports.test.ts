@@ -1,5 +1,6 @@
 /** Tabular exports, and reports on the amounts of events, read columns instead of whole spans, with the same results. */
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { QuorateError } from '../../../src/common/errors.ts';
 import type { TableFormat } from '../../../src/common/export-stream.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { parseMeasure } from '../../../src/common/measures.ts';
@@ -46,6 +47,15 @@ const queries = [
   ...['text:declined or currency=EUR', '-amount=1 -text:declined', '{service:cart amount>0} {error}'],
 ];
 
+/** Unlike sums, these are not rejected if several amounts of a span share several values of a key. */
+const listExtremes = (...operands: string[]): string[] =>
+  operands.flatMap((operand) => ['min', 'p50', 'max'].map((kind) => `${kind}(${operand})`));
+
+function toRefusal(error: unknown): string {
+  if (error instanceof QuorateError && error.code === 'bad-request') return error.message;
+  throw error;
+}
+
 function withoutColumns(encoding: SpanEncoding): SpanEncoding {
   Object.assign(encoding.roots?.observer ?? {}, { createColumnSink: undefined });
   return { ...encoding, createColumnSink: undefined };
@@ -85,7 +95,7 @@ async function launch() {
     };
   }
 
-  async function measure(query: string, by: readonly string[], source: Source = 'columns') {
+  async function measure(query: string, by: readonly string[], names: readonly string[], source: Source = 'columns') {
     const spy =
       source === 'columns' ? null : vi.spyOn(MeasureSink.prototype, 'columns', 'get').mockReturnValue(undefined);
     const request = {
@@ -94,7 +104,7 @@ async function launch() {
       stepMs: null,
       by,
       limit: 100,
-      measures: ['sum(amount)', 'sum(item.cents)', 'count', 'errors', 'traces'].map(parseMeasure),
+      measures: [...names, 'count', 'errors', 'traces'].map(parseMeasure),
     };
     const response = measureSpans(node.runningStore.getScopedReadApi({ services: null }), 'stale', request);
     return (await cluster.scheduler.complete(response).finally(() => spy?.mockRestore())).result;
@@ -136,7 +146,8 @@ test('exports and reports on varied spans open no indexed pack, and assemble no 
     for (const query of ['service:cart', 'currency=EUR', '-currency=EUR'])
       expect((await exportSpans({ query, columns: everyColumn, format })).rows).toBeGreaterThan(30);
   expect((await exportSpans({ query: '', columns: ['root.operation', 'amount'] })).rows).toBeGreaterThan(368);
-  expect((await measure('currency!=USD', ['currency', 'event.name'])).groups.length).toBeGreaterThan(1);
+  const report = await measure('currency!=USD', ['currency', 'event.name'], listExtremes('amount', 'item.cents'));
+  expect(report.groups.length).toBeGreaterThan(1);
   overrideLimit('exportPageBytes', 4_000);
   expect((await exportSpans({ query: '', columns: defaultColumns })).rows).toBe(368);
   expect(getCounts()).toEqual({ openedPacks: 0, wholeSpans: 0 });
@@ -197,6 +208,14 @@ test.each(seeds)('seed %i: columns give the same exports and amounts as whole sp
     }
   }
 
+  /** Resolves with false if both sources refuse the report. */
+  async function compareReports(state: string, query: string, by: string[], names: string[]): Promise<boolean> {
+    const expected = await measure(query, by, names, 'whole spans').catch(toRefusal);
+    const description = `${state}: ${names.join()} of "${query}" by ${by.join()}`;
+    expect(await measure(query, by, names).catch(toRefusal), description).toEqual(expected);
+    return typeof expected !== 'string';
+  }
+
   async function compare(state: string, rounds: number): Promise<void> {
     for (let round = 0; round < rounds; round += 1) {
       const pickColumn = (): string =>
@@ -223,10 +242,13 @@ test.each(seeds)('seed %i: columns give the same exports and amounts as whole sp
       const by = Array.from({ length: random.below(3) }, () =>
         random.pick(['currency', 'user', 'event.name', 'service']),
       );
-      expect(await measure(request.query, by), `${state}: "${request.query}" by ${by.join()}`).toEqual(
-        await measure(request.query, by, 'whole spans'),
-      );
+      if (await compareReports(state, request.query, by, ['sum(amount)', 'sum(item.cents)'])) continue;
+      // The data has parallel lists, and an array of maps in a resource. A refusal must not hide the other amounts.
+      await compareReports(state, request.query, by, ['sum(amount)']);
+      await compareReports(state, request.query, by, listExtremes('item.cents'));
+      expect(await compareReports(state, request.query, by, listExtremes('amount'))).toBe(true);
     }
+    expect(await compareReports(state, 'service:cart item.cents>5', [], ['sum(amount)', 'sum(item.cents)'])).toBe(true);
   }
 
   await send(16);

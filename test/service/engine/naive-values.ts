@@ -38,23 +38,31 @@ function meetsCondition(stored: JoinedSpan, owner: Owner | null, condition: Span
   );
 }
 
-/** Sums an attribute in hundredths, by the values of a key. The total has the key undefined. */
+/**
+ * Sums an attribute in hundredths, by the values of a key. The total has the key undefined. Returns null if the sum must
+ * be rejected, because several amounts of a span share several values of the key.
+ */
 export function sumHundredths(
   spans: readonly JoinedSpan[],
   { amount, key, condition }: { readonly amount: string; readonly key: string; readonly condition: SpanCondition },
-): Map<string | null | undefined, bigint> {
+): Map<string | null | undefined, bigint> | null {
   const sums = new Map<string | null | undefined, bigint>();
   for (const stored of spans) {
     const { span } = stored;
     const nested = listNestedOwners(span).filter((owner) => findValue(owner, amount) !== undefined);
+    const listHolders = new Set<Owner>();
     for (const owner of findValue(span, amount) === undefined && nested.length > 0 ? nested : [null]) {
       if (!meetsCondition(stored, owner, condition)) continue;
       const keyValue = (owner && findValue(owner, key)) ?? findInherited(span, key);
       const groups = keyValue === undefined ? (owner === null ? listKeyValues(span, key) : []) : listTexts(keyValue);
       const texts = listTexts((owner === null ? findInherited(span, amount) : findValue(owner, amount)) ?? {});
-      for (const text of texts.filter((candidate) => /^-?[\d.]+$/.test(candidate)))
+      for (const text of texts.filter((candidate) => /^-?[\d.]+$/.test(candidate))) {
+        const holder = owner !== null && findValue(owner, key) !== undefined ? owner : span;
+        if (listHolders.has(holder)) return null;
+        if (new Set(groups).size > 1) listHolders.add(holder);
         for (const group of [undefined, ...(groups.length === 0 ? [null] : new Set(groups))])
           sums.set(group, (sums.get(group) ?? 0n) + toHundredths(text));
+      }
     }
   }
   return sums;
@@ -63,6 +71,12 @@ export function sumHundredths(
 function toHundredths(text: string): bigint {
   const [whole = '', fraction = ''] = text.split('.');
   return BigInt(whole + fraction.padEnd(2, '0'));
+}
+
+/** Handles the rejection for which `sumHundredths` returns null. */
+export function catchParallelLists(error: unknown): null {
+  if (error instanceof Error && error.message.includes('several values both of')) return null;
+  throw error;
 }
 
 /** Returns the groups that have a value for the first measure, in the form of `sumHundredths`. */

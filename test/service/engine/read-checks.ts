@@ -48,7 +48,7 @@ import {
   matchesStoredSpan,
   searchStoredSpans,
 } from './naive-store.ts';
-import { findValue, listKeyValues, listTexts, sumHundredths, toSumsByKey } from './naive-values.ts';
+import { catchParallelLists, findValue, listKeyValues, listTexts, sumHundredths, toSumsByKey } from './naive-values.ts';
 import { attributeKeys, nowNs, serviceNames, tenantNames, workloadMinutes, writerNames } from './random-workload.ts';
 
 export interface Trial {
@@ -489,14 +489,16 @@ async function checkAmounts(trial: Trial): Promise<void> {
   const selection = pickSelection(trial, `amounts by ${key}`);
   const { condition, query, steps, label } = selection;
   const request = { traces: query, time: steps.time, measures: [parseMeasure('sum(amount)')], by: [key], limit: 1_000 };
-  const { result } = await measureSpans(trial.api, 'stale', request);
+  const result = (await measureSpans(trial.api, 'stale', request).catch(catchParallelLists))?.result;
+  const isAccurate = result === undefined ? trial.isSettled : checkAccuracy(trial, result.counted, selection);
   // The oracle does not know which copy of a span a test of the writer selects.
-  if (!checkAccuracy(trial, result.counted, selection) || readsWriter(condition)) return;
+  if (!isAccurate || readsWriter(condition)) return;
   const spans = listCounted(trial.spans).filter(({ span }) => isWithin(span, steps.time));
   const expected = sumHundredths(spans, { amount: 'amount', key, condition });
+  if (result === undefined) return expect(expected, label).toBeNull();
   // Only spans that match bound the number of copies.
   if (result.total.spans > 0 || trial.isSettled) expect(toSumsByKey(result), label).toEqual(expected);
-  if (expected.size > 0) trial.cover('amounts');
+  if ((expected?.size ?? 0) > 0) trial.cover('amounts');
 }
 
 /**

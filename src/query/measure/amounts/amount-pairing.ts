@@ -2,7 +2,7 @@
 import { listMapNames } from '../../../otlp/map-entries.ts';
 import { SpanFields } from '../../../otlp/span-fields.ts';
 import type { BlockScope } from '../../../store/blocks/scope-table.ts';
-import type { KeyReader, SpanGroupValues } from '../../values/group-values.ts';
+import { hasSeveralValues, type KeyReader, type SpanGroupValues } from '../../values/group-values.ts';
 import { compileSpanCondition, type SpanMatcher } from '../../filter/span-matcher.ts';
 import { listKeyAttributes } from '../../language/group-key.ts';
 import type { SpanCondition } from '../../language/query.ts';
@@ -40,6 +40,15 @@ interface MapInput {
   readonly operand: string;
   readonly attributes: readonly string[];
   readonly arrays: MapArrayFinder;
+  /** Per key of the plan: whether it may be in the same map as the amounts. */
+  readonly hasKey: readonly boolean[];
+}
+
+interface PairingObserver {
+  /** Receives the operands that have amounts in an array of maps whose elements cannot be separated. */
+  readonly onUnpaired: (operand: string) => void;
+  /** Receives the positions of the numbers of which several amounts share several values of a key. */
+  readonly onParallelLists: (position: number) => void;
 }
 
 /** Lists the amounts that may be in the same map as a key or a tested attribute. */
@@ -49,26 +58,26 @@ export function listMapInputs({ keys, numbers }: MeasurePlan, condition: SpanCon
   );
   return numbers.flatMap(({ operand, attributes }) => {
     const names = (attributes ?? []).flatMap(listMapNames).filter((name) => pairedMaps.has(name));
-    return attributes === null || names.length === 0 ? [] : { operand, attributes, arrays: new MapArrayFinder(names) };
+    if (attributes === null || names.length === 0) return [];
+    const hasKey = keys.map((key) =>
+      listKeyAttributes(key)
+        .flatMap(listMapNames)
+        .some((name) => names.includes(name)),
+    );
+    return { operand, attributes, arrays: new MapArrayFinder(names), hasKey };
   });
 }
 
 export class AmountPairing {
   readonly #inputs: readonly AmountInput[];
-  readonly #onUnpaired: (operand: string) => void;
+  readonly #observer: PairingObserver;
   readonly #keys: readonly KeyReader[];
   readonly #test: AmountTest;
   readonly #attributeTests: readonly AttributeTest[];
   /** Null unless the scan selects more spans than the condition does (see `widenCondition`). */
   readonly #exactMatcher: SpanMatcher | null;
 
-  /** `onUnpaired` receives the operands that have amounts in an array of maps whose elements cannot be separated. */
-  constructor(
-    plan: MeasurePlan,
-    condition: SpanCondition,
-    keys: readonly KeyReader[],
-    onUnpaired: (operand: string) => void,
-  ) {
+  constructor(plan: MeasurePlan, condition: SpanCondition, keys: readonly KeyReader[], observer: PairingObserver) {
     const mapInputs = listMapInputs(plan, condition);
     this.#inputs = plan.numbers.flatMap(({ operand, attributes }, position) =>
       attributes === null || attributes.length === 0
@@ -79,7 +88,7 @@ export class AmountPairing {
             map: mapInputs.find((map) => map.operand === operand),
           },
     );
-    this.#onUnpaired = onUnpaired;
+    this.#observer = observer;
     this.#keys = keys;
     this.#test = compileAmountTest(condition);
     this.#attributeTests = listAttributeTests(condition);
@@ -102,6 +111,7 @@ export class AmountPairing {
     const paired: PairedAmounts[] = [];
     for (const input of this.#inputs) {
       const map = hasArray(input) ? input.map : undefined;
+      const start = paired.length;
       for (const owned of input.numbers.readByOwner(scope, bytes, fields)) {
         hasOwner = true;
         if (owned.amounts.length === 0) continue;
@@ -111,6 +121,7 @@ export class AmountPairing {
             : this.#pairElements(span, input, map, owned);
         for (const result of results) paired.push(result);
       }
+      if (hasParallelLists(paired, start, map)) this.#observer.onParallelLists(input.position);
     }
     return hasOwner ? paired : null;
   }
@@ -135,9 +146,25 @@ export class AmountPairing {
       return this.#bind([scope, bytes, fields])(position, owned);
     });
     // The elements of one array lack the amounts if the name also reaches into another attribute.
-    if (amountCount !== whole.amounts.length) this.#onUnpaired(map.operand);
+    if (amountCount !== whole.amounts.length) this.#observer.onUnpaired(map.operand);
     return paired;
   }
+}
+
+/** Whether several of the amounts from `start` on share several values of a key. `map` is given if they are elements. */
+function hasParallelLists(paired: readonly PairedAmounts[], start: number, map: MapInput | undefined): boolean {
+  let lists: Set<readonly string[]> | undefined;
+  for (let index = start; index < paired.length; index += 1) {
+    const { keyValues, amounts } = paired[index] as PairedAmounts;
+    for (const [key, values] of keyValues.entries()) {
+      if (!hasSeveralValues(values)) continue;
+      // Events that inherit a key have the same array. Each element has a copy of the keys outside its map.
+      const isShared = lists?.has(values) === true || (map?.hasKey[key] === false && paired.length - start > 1);
+      if (isShared || amounts.length > 1) return true;
+      (lists ??= new Set()).add(values);
+    }
+  }
+  return false;
 }
 
 /** Returns nothing if the amounts of the owner fail the condition. */
