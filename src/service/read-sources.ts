@@ -7,9 +7,9 @@
  * log, and their gaps report what it lacks.
  */
 import { QuorateError } from '../common/errors.ts';
-import { findLogRange, formatLogRange, type Gap, isArchivedGap } from '../common/gaps.ts';
+import { archivedGap, findLogRange, formatLogRange, type Gap, hasGap, isArchivedGap } from '../common/gaps.ts';
 import { ArchiveUnsupportedError } from '../query/archive-support.ts';
-import type { TimeRangeNs } from '../query/time/time-range.ts';
+import { allTime, type TimeRangeNs } from '../query/time/time-range.ts';
 import type { SearchService } from './searches.ts';
 
 /**
@@ -22,6 +22,8 @@ export type ArchiveMode = 'auto' | 'always' | 'never' | 'implied';
 export interface SourceRequest {
   readonly archive: ArchiveMode;
   readonly time: TimeRangeNs;
+  /** Whether spans outside `time` can change the result, as in a join. It then needs the archived parts of its traces. */
+  readonly dependsOnWholeTraces?: boolean;
 }
 
 export type ArchivePredictor = Pick<SearchService, 'findArchivedGaps'>;
@@ -51,10 +53,24 @@ export async function readFromSources<Result extends ReadResult | null>(
   if (!(await expectsArchive(searches, request))) {
     const result = await read(false);
     logGaps = result?.gaps.filter(isArchivedGap) ?? [];
-    if (logGaps.length === 0) return result;
+    if (logGaps.length === 0) {
+      if (result === null || !(await mayLackArchivedParts(searches, request, result))) return result;
+      // It states no range, because the log covers the requested one.
+      logGaps = [archivedGap];
+    }
   }
   return readArchive(searches, request, () => read(true), logGaps);
 }
+
+/** The log records only that a trace has lost spans, and not where they are, so any archive file may have them. */
+const mayLackArchivedParts = async (
+  searches: ArchivePredictor,
+  { dependsOnWholeTraces = false }: SourceRequest,
+  { gaps }: ReadResult,
+): Promise<boolean> =>
+  dependsOnWholeTraces &&
+  hasGap(gaps, 'expired', 'expiry-unknown') &&
+  (await searches.findArchivedGaps(allTime)).length > 0;
 
 /** Like `readFromSources`, for a read that works only on the log. `subject` names it, in the plural. */
 export const readFromLog = <Result extends ReadResult>(
@@ -88,7 +104,8 @@ export async function readArchive<Result>(
       range === null ? 'start the range later' : `limit the range to the time ${formatLogRange(range)}`,
       ...(archive === 'implied' ? [] : ['set archive=false (--archive=false) to skip the archive']),
     ].join(', or ');
-    throw new QuorateError(error.code, `${error.message}. Part of this time range is only in the archive: ${advice}`, {
+    const subject = range === null ? 'this time range, or of its traces,' : 'this time range';
+    throw new QuorateError(error.code, `${error.message}. Part of ${subject} is only in the archive: ${advice}`, {
       details: { needsArchive: true, ...range },
     });
   }

@@ -11,7 +11,7 @@ import type { TableColumn, TableEncoder, TableRow } from '../../query/export/tab
 import { allKeys, type KeyPartition, splitPartition } from '../../query/budget/key-partition.ts';
 import { widenQuery } from '../../query/measure/amounts/amount-conditions.ts';
 import type { MeasureRequest } from '../../query/measure/report/group-ranking.ts';
-import { createMeasureGrid } from '../../query/measure/measure-plan.ts';
+import { createMeasureGrid, needsJoin } from '../../query/measure/measure-plan.ts';
 import { findGridStep, getStepRange, getStepStartNs } from '../../query/time/step-grid.ts';
 import type { TimeRangeNs } from '../../query/time/time-range.ts';
 import { type MeasuredSpans, measurePartition } from '../../service/measure-spans.ts';
@@ -133,8 +133,9 @@ export class GroupExport {
     request: GroupExportRequest,
     rowPartition: KeyPartition,
   ): AsyncGenerator<readonly [KeyPartition, MeasuredSpans]> {
+    const sources = { ...request, dependsOnWholeTraces: needsJoin(request) };
     const result = await this.#run((reads) =>
-      readFromSources(reads.searches, request, (includesArchive) =>
+      readFromSources(reads.searches, sources, (includesArchive) =>
         measurePartition(reads, request.consistency, { ...request, includesArchive, rowPartition }),
       ),
     );

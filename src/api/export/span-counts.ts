@@ -1,6 +1,7 @@
 /** Counts the spans of an export over time, to plan its queries. */
 import type { Gap } from '../../common/gaps.ts';
 import type { SpanMeasure } from '../../common/measures.ts';
+import { hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
 import { createMeasureGrid } from '../../query/measure/measure-plan.ts';
 import { getStepRange } from '../../query/time/step-grid.ts';
@@ -45,7 +46,8 @@ export function countSpans(run: RunQuery, query: CountedQuery, time: TimeRangeNs
   return run(async (reads) => {
     const probes = query.probes ?? [];
     const measures: SpanMeasure[] = [{ kind: 'count' }, ...probes];
-    const { result, gaps } = await readFromSources(reads.searches, { archive, time }, async (includesArchive) => {
+    const sources = { archive, time, dependsOnWholeTraces: !hasOnlySpanConditions(traces) };
+    const { result, gaps } = await readFromSources(reads.searches, sources, async (includesArchive) => {
       if (includesArchive && needsSpans && reads.searches.isFederated) throw createArchivedSpansError();
       return measureSpans(reads, consistency, { traces, includesArchive, measures, isEstimate: true, ...steps });
     });

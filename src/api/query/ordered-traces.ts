@@ -4,6 +4,7 @@
  */
 import { mergeGaps } from '../../common/gaps.ts';
 import { nsPerMs } from '../../common/units.ts';
+import { hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
 import { findLongestRemoteTraces, findLongestTraces, type OrderedTraces } from '../../query/search/longest-traces.ts';
 import { findOldestTraces } from '../../query/search/oldest-traces.ts';
 import type { SearchOptions } from '../../query/search/search.ts';
@@ -32,7 +33,8 @@ export async function findOrderedTraces(
     if (options.remote === undefined) return findLongestTraces(criteria, options);
     return findLongestRemoteTraces(criteria, baselines?.result.all ?? mergeDurations([]), options);
   };
-  const { isTruncated, ...found } = await withSourcesView(searches, { ...sources, traces, time }, async (options) => {
+  const request = { ...sources, traces, time, dependsOnWholeTraces: !hasOnlySpanConditions(traces) };
+  const { isTruncated, ...found } = await withSourcesView(searches, request, async (options) => {
     // These searches scan sub-ranges, but the visitor must match spans against the full range.
     const fullRangeOptions: typeof options =
       visit === undefined ? options : { ...options, visit: (id, spans, rankNs) => visit(id, spans, rankNs, time) };

@@ -2,7 +2,7 @@
 import type { Gap } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import type { SearchOptions } from '../../query/search/search.ts';
-import { type ArchiveMode, readFromSources } from '../../service/read-sources.ts';
+import { readFromSources, type SourceRequest } from '../../service/read-sources.ts';
 import type { SearchCriteria } from '../../service/searches.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import type { Consistency, Freshness } from '../../service/views/consistency.ts';
@@ -12,8 +12,7 @@ export type SearchViews = Pick<
   'withSearchView' | 'withArchiveSearchView' | 'findArchivedGaps'
 >;
 
-export interface SearchViewRequest extends SearchCriteria {
-  readonly archive: ArchiveMode;
+export interface SearchViewRequest extends SearchCriteria, SourceRequest {
   readonly consistency?: Consistency | null;
   /** Required inside a long query, because a search of the archive needs its own permit and snapshot. */
   readonly clientSearches?: SearchViews;
@@ -22,10 +21,16 @@ export interface SearchViewRequest extends SearchCriteria {
 /** `read` must add the gaps of `view.findRangeGaps` to its result. It can be called twice. */
 export function withSourcesView<Result extends { readonly gaps: readonly Gap[] }>(
   searches: SearchViews,
-  { consistency = null, clientSearches = searches, archive, ...criteria }: SearchViewRequest,
+  {
+    consistency = null,
+    clientSearches = searches,
+    archive,
+    dependsOnWholeTraces = false,
+    ...criteria
+  }: SearchViewRequest,
   read: (view: SearchOptions) => Promise<Result>,
 ): Promise<Result & Freshness> {
-  return readFromSources(searches, { archive, time: criteria.time }, (includesArchive) =>
+  return readFromSources(searches, { archive, time: criteria.time, dependsOnWholeTraces }, (includesArchive) =>
     includesArchive
       ? clientSearches.withArchiveSearchView(criteria, consistency, read)
       : searches.withSearchView(limits.searchStreamMs, consistency, read),

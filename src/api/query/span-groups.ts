@@ -7,7 +7,7 @@ import type { GroupStatistics, GroupsResponse } from '../../common/api-types.ts'
 import { hasGap } from '../../common/gaps.ts';
 import { needsWholeSpans } from '../../query/values/group-values.ts';
 import { computeMaxSeries } from '../../query/counts.ts';
-import { narrowQuery, buildDurationCondition } from '../../query/language/query-rewrites.ts';
+import { narrowQuery, buildDurationCondition, hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
 import { formatGroupQuery } from '../../query/language/group-query.ts';
 import {
   parseGroupKey,
@@ -46,7 +46,7 @@ export async function findGroups(
   const parsedQuery = query.q;
   const durationCondition = buildDurationCondition({ exclusiveMinNs: query.over, inclusiveMaxNs: query.upTo });
   const traces = durationCondition === null ? parsedQuery.traces : narrowQuery(parsedQuery.traces, durationCondition);
-  const sources = resolveGroupSources(query, nowMs);
+  const sources = { ...resolveGroupSources(query, nowMs), dependsOnWholeTraces: !hasOnlySpanConditions(traces) };
   const steps = resolveSteps(query, sources.time);
   const groupRequest = { key, steps, limit: Math.min(query.limit, computeMaxSeries(steps.count)) };
   const { result, ...freshness } = await readFromSources(reads.searches, sources, (includesArchive) =>

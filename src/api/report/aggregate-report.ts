@@ -1,6 +1,7 @@
 /** Runs an aggregation for a client, and adds what its reader must know to reconcile the rows with the stored spans. */
 import type { AggregateResponse } from '../../common/aggregate-response.ts';
 import { describeGroupOverlap } from '../../common/aggregate-table.ts';
+import { needsJoin } from '../../query/measure/measure-plan.ts';
 import type { MeasureRequest } from '../../query/measure/report/group-ranking.ts';
 import { measureSpans } from '../../service/measure-spans.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
@@ -16,7 +17,8 @@ export async function runAggregateReport(
   consistency: Consistency | null,
   { request, scope, warnings }: Report<MeasureRequest & SourceRequest>,
 ): Promise<AggregationResult<AggregateResponse>> {
-  const { result, ...freshness } = await readFromSources(reads.searches, request, (includesArchive) =>
+  const sources = { ...request, dependsOnWholeTraces: needsJoin(request) };
+  const { result, ...freshness } = await readFromSources(reads.searches, sources, (includesArchive) =>
     measureSpans(reads, consistency, { ...request, includesArchive }),
   );
   const { by, total } = result;

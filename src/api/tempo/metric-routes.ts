@@ -41,6 +41,7 @@ import type { CountSpans, MetricRequest, SpanCounts } from './span-counts.ts';
 import { withRangeGaps } from '../../service/range-gaps.ts';
 import { describeGaps, hasGap, mergeGaps } from '../../common/gaps.ts';
 import { getGridTimeRange } from '../../query/traceql/metrics.ts';
+import { hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
 import { readFromLog, toCompatibilityMode } from '../../service/read-sources.ts';
 
 /** Maximum number of samples per series, and the target number if the request has no step. */
@@ -65,6 +66,11 @@ export interface MetricRouteOptions<Reads> extends Pick<ApiOptions, 'checkQuery'
 
 const hasExplicitRange = (query: RawParameters): boolean =>
   ['start', 'end', 'since'].some((name) => getStringParameter(query, name) !== null);
+
+const hasRelation = ({ spans, metric }: Pick<MetricRequest, 'spans' | 'metric'>): boolean =>
+  metric.kind === 'calculation'
+    ? [metric.left, metric.right].some((operand) => typeof operand === 'object' && hasRelation(operand))
+    : !hasOnlySpanConditions(toCandidateCondition(spans));
 
 export async function tempoMetricRoutes<Reads extends Pick<TraceReadApi, 'searches'> & LongQueryRunner<Reads>>(
   server: FastifyInstance,
@@ -151,6 +157,7 @@ export async function tempoMetricRoutes<Reads extends Pick<TraceReadApi, 'search
       const sources = {
         archive: toCompatibilityMode({ hasStart: hasExplicitRange(request.query) }),
         time: getGridTimeRange(metricRequest.getGrid(false)),
+        dependsOnWholeTraces: hasRelation(metricRequest),
         subject: 'TraceQL metrics',
       };
       const result = await readFromLog(reads.searches, sources, () =>

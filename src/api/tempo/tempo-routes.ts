@@ -84,6 +84,7 @@ export async function tempoTraceRoutes(
     await setTranslatedQueryWarnings(reply, checkQuery, { traces, traceql });
     const clientReads = store.getScopedReadApi(principal);
     const archive = toCompatibilityMode({ hasStart: search.time.fromNs > 0n });
+    // A partly archived trace stays a gap. Otherwise, one such trace would send every search to the archive, or fail it.
     const sources = { traces, time: search.time, archive, clientSearches: clientReads.searches };
     return serveLongQuery(reply, clientReads, limits.traceqlQueryMs, async ({ searches }, headers) => {
       const result = await withSourcesView(searches, sources, async (view) => {

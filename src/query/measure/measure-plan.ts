@@ -5,7 +5,7 @@ import { hourMs, minuteMs, nsPerMs } from '../../common/units.ts';
 import type { CallCostEstimator } from '../agents/trace-calls.ts';
 import { allKeys, type KeyPartition } from '../budget/key-partition.ts';
 import { getRootKey, type GroupKey, listKeyAttributes, parseGroupKey } from '../language/group-key.ts';
-import { getPrimarySpanCondition } from '../language/query-rewrites.ts';
+import { getPrimarySpanCondition, hasOnlySpanConditions } from '../language/query-rewrites.ts';
 import type { TraceCondition } from '../language/query.ts';
 import { type StepGrid, toSingleStepGrid } from '../time/step-grid.ts';
 import { type PortableCondition, toPortableCondition } from '../tasks/portable-condition.ts';
@@ -166,5 +166,9 @@ export const measuresCost = ({ numbers }: MeasurePlan): boolean =>
 
 /** Whether the plan reads other spans of a trace than the measured ones, which may be in other cells. */
 export const needsWholeTraces = (plan: MeasurePlan): boolean => measuresCost(plan) || listRootKeys(plan).length > 0;
+
+/** Whether the query or its plan reads other spans of a trace than the measured ones. */
+export const needsJoin = (query: MeasureQuery): boolean =>
+  !hasOnlySpanConditions(query.traces) || needsWholeTraces(planMeasures(query));
 
 export const isDistinctCount = ({ kind }: SpanMeasure): boolean => kind === 'traces' || kind === 'distinct';

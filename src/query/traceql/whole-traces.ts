@@ -3,7 +3,8 @@
  * time range. The related ones can be anywhere in the log, so the search is a join (join/trace-join.ts).
  */
 import { type Gap, mergeGaps } from '../../common/gaps.ts';
-import { type JoinEnd, joinTraces } from '../join/trace-join.ts';
+import { getJoinSource, type JoinEnd, joinTraces } from '../join/trace-join.ts';
+import { createRowSink } from '../join/trace-table.ts';
 import type { SpanCondition } from '../language/query.ts';
 import type { ReadView } from '../read-view.ts';
 import type { SpanSlice } from '../spans/span-slice.ts';
@@ -18,7 +19,7 @@ export interface WholeTraceSearch {
   /** A trace needs a span that meets this condition and starts in `time`. */
   readonly anchor: SpanCondition;
   readonly time: TimeRangeNs;
-  /** The IDs of traces that need not be read. */
+  /** The IDs of traces that were already tested. They are not visited, but one that is undecided is still a gap. */
   readonly skippedIds?: ReadonlySet<string>;
   readonly isDone?: () => boolean;
 }
@@ -42,14 +43,25 @@ export async function visitWholeTraces(
     isDone,
     *visitTrace(spans, id, gaps) {
       const traceId = id.toHex();
-      if (skippedIds.has(traceId)) return;
+      const isSkipped = skippedIds.has(traceId);
+      if (isSkipped && gaps.length === 0) return;
       const sets = yield* runStages(yield* buildSpanTree(spans));
-      if (sets.length > 0) yield* visit(traceId, sets, spans);
       // An expired span may have connected the others.
-      else undecidedGaps = mergeGaps(undecidedGaps, gaps);
+      if (sets.length === 0) undecidedGaps = mergeGaps(undecidedGaps, gaps);
+      else if (!isSkipped) yield* visit(traceId, sets, spans);
     },
-    visitRows: (table, rows) =>
-      view.executor.run(table.selectRows((row) => !skippedIds.has(table.ids.getId(row).toHex()), rows)),
+    async visitRows(table, rows) {
+      const { executor, expiry, deadlineMs } = view;
+      const skipped = await executor.run(table.selectRows((row) => skippedIds.has(table.ids.getId(row).toHex()), rows));
+      const isSettled = new Uint8Array(table.size);
+      for (const row of skipped) isSettled[row] = 1;
+      if (skipped.length > 0 && expiry?.getRetainedFromMs() !== 0) {
+        const among = await executor.run(table.selectIds(skipped));
+        const sink = createRowSink(table.ids, (row) => (isSettled[row] = 0));
+        if (!(await getJoinSource(view).findExpired(among, sink, deadlineMs))) return rows;
+      }
+      return executor.run(table.selectRows((row) => isSettled[row] === 0, rows));
+    },
   });
   return { ...end, gaps: mergeGaps(end.gaps, undecidedGaps) };
 }
