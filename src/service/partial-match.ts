@@ -3,7 +3,7 @@ import { getContentKind } from '../archive/file-name.ts';
 import type { FileFault } from '../common/archive-faults.ts';
 import { mayHaveRecords } from '../otlp/logs/stored-record.ts';
 import type { TraceCondition } from '../query/language/query.ts';
-import { toRecordCondition } from '../query/language/record-condition.ts';
+import { canRecordPreventMatch } from '../query/language/record-condition.ts';
 
 /** True if a match on `slices`, the readable part of a trace, implies a match whatever `skippedFiles` contain. */
 export function canMatchPartialTrace(
@@ -21,11 +21,6 @@ export function canMatchPartialTrace(
 /** True if a trace that matches without some of its spans or log records may not match with them. */
 export const canMissingDataPreventMatch = (condition: TraceCondition): boolean =>
   !isMonotoneCondition(condition) || canRecordPreventMatch(condition);
-
-function canRecordPreventMatch(condition: TraceCondition): boolean {
-  if ('operands' in condition) return condition.operands.some(canRecordPreventMatch);
-  return 'spans' in condition && toRecordCondition({ kind: 'not', operands: condition.spans }) !== null;
-}
 
 /** True if a trace's spans that start outside the time range of a search can decide whether the trace matches. */
 export const dependsOnWholeTrace = (condition: TraceCondition): boolean =>

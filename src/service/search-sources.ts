@@ -2,7 +2,7 @@
  * Applies the rule of read-sources.ts to the pages of a search. Each page belongs to a *stage*, which its token names:
  *
  * - `log`: the matches of the log. If the archive may have more, the last page has a cursor into `remainder`.
- * - `undecided`: like `log`, after a page has omitted a trace whose archived spans decide whether it matches.
+ * - `undecided`: like `log`, after a page has omitted a trace whose archived spans or log records decide whether it matches.
  * - `both`: the matches of both sources, newest first. A search begins here if its start needs the archive.
  * - `remainder`: like `both`, without the traces that `log` has returned.
  *
@@ -11,6 +11,7 @@
 import { findLogRange, hasGap, isArchivedGap, isPermanentGap } from '../common/gaps.ts';
 import { limits } from '../common/limits.ts';
 import { nsPerMs } from '../common/units.ts';
+import { canRecordPreventMatch } from '../query/language/record-condition.ts';
 import { allTime } from '../query/time/time-range.ts';
 import { createInvalidTokenError } from './page-token.ts';
 import { dependsOnWholeTrace } from './partial-match.ts';
@@ -73,9 +74,9 @@ export class PageSources {
     request: SearchPageRequest,
     consistency: Consistency | null,
   ): ReturnType<SearchService['readPage']> {
-    const read = () => searches.readPage(this.#toRequest(request), consistency);
-    const page = await this.#explainFailure(searches, request, read);
-    return { ...page, end: await this.#finishPage(searches, request, page.end) };
+    const pageRequest = await this.#toRequest(searches, request);
+    const page = await this.#explainFailure(searches, request, () => searches.readPage(pageRequest, consistency));
+    return { ...page, end: await this.#finishPage(searches, pageRequest, page.end) };
   }
 
   /** Like `SearchService.streamPage`. */
@@ -84,15 +85,15 @@ export class PageSources {
     request: SearchPageRequest,
     consistency: Consistency | null,
   ): ReturnType<SearchService['streamPage']> {
-    const read = () => searches.streamPage(this.#toRequest(request), consistency);
-    const page = await this.#explainFailure(searches, request, read);
+    const pageRequest = await this.#toRequest(searches, request);
+    const page = await this.#explainFailure(searches, request, () => searches.streamPage(pageRequest, consistency));
     // A wrapping generator would not release the view if it is abandoned before it starts. See `prependResult`.
     const next = page.results.next.bind(page.results);
     page.results.next = async () => {
       const step = await next();
       // A stream that was abandoned ends without a value.
       const end = step.done === true ? (step.value as SearchPageEnd | undefined) : undefined;
-      return end === undefined ? step : { done: true, value: await this.#finishPage(searches, request, end) };
+      return end === undefined ? step : { done: true, value: await this.#finishPage(searches, pageRequest, end) };
     };
     return page;
   }
@@ -101,12 +102,17 @@ export class PageSources {
     return this.includesArchive ? readArchive(searches, { archive: this.#mode, time }, read) : read();
   }
 
-  #toRequest({ archive: signal, ...request }: SearchPageRequest): SearchPageRequest {
+  async #toRequest(searches: Searches, { archive: signal, ...request }: SearchPageRequest): Promise<SearchPageRequest> {
+    const mayLackRecords =
+      this.#mode !== 'never' &&
+      this.#stage !== 'both' &&
+      canRecordPreventMatch(request.query.traces) &&
+      (await searches.findArchivedGaps(allTime)).length > 0;
     const after = this.#after;
-    if (!this.includesArchive) return { ...request, after, isRestartable: this.#mode !== 'never' };
+    if (!this.includesArchive) return { ...request, after, mayLackRecords, isRestartable: this.#mode !== 'never' };
     const archive = signal ?? new AbortController().signal;
     const omitsLogMatches = this.#stage === 'remainder';
-    return { ...request, after, archive, timeBudgetMs: limits.archiveSearchMs / 2, omitsLogMatches };
+    return { ...request, after, archive, timeBudgetMs: limits.archiveSearchMs / 2, omitsLogMatches, mayLackRecords };
   }
 
   async #finishPage(searches: Searches, request: SearchPageRequest, page: SearchPageEnd): Promise<SearchPageEnd> {
@@ -117,8 +123,8 @@ export class PageSources {
       const needsStage = end.next !== null && (this.#mode !== 'always' || this.#stage === 'remainder');
       return needsStage ? { ...end, next: `${this.#stage}.${end.next}` } : end;
     }
-    const { query, time } = request;
-    const mayOmitTraces = dependsOnWholeTrace(query.traces) && hasGap(end.gaps, 'expired');
+    const { query, time, mayLackRecords = false } = request;
+    const mayOmitTraces = (mayLackRecords || dependsOnWholeTrace(query.traces)) && hasGap(end.gaps, 'expired');
     const isUndecided =
       this.#stage === 'undecided' || (mayOmitTraces && (await searches.findArchivedGaps(allTime)).length > 0);
     // The stage `remainder` reports what neither source has.

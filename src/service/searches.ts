@@ -67,6 +67,8 @@ export interface SearchPageRequest {
   readonly archive?: AbortSignal;
   /** With `archive`, omits the traces that the same search returns without it. */
   readonly omitsLogMatches?: boolean;
+  /** In the log, a partly expired trace is not a match if one of its archived log records could prevent that. */
+  readonly mayLackRecords?: boolean;
   /** Gives the last page a `createRestartToken`. */
   readonly isRestartable?: boolean;
 }
@@ -220,7 +222,7 @@ export class SearchService {
       if (includesArchive) return read(await this.#addArchive(view));
       const { coverage } = this.#archiveDeps;
       await coverage.prepare();
-      const partialTraces = createPartialTraceFilter(view);
+      const partialTraces = view.expiry && new PartialTraceFilter(view.expiry);
       const findRangeGaps = (time: TimeRangeNs, traces?: TraceCondition) =>
         mergeGaps(coverage.findGaps({ time, traces }), partialTraces?.gaps ?? []);
       return read({ ...view, partialTraces, findRangeGaps });
@@ -446,11 +448,12 @@ export class SearchService {
       if (request.archive === undefined) await coverage.prepare();
       const criteria = { traces: request.query.traces, time };
       const archiveState = request.archive && (await this.#createArchiveState());
+      const logExpiry = view.expiry && { findGaps: view.expiry.findGaps, mayLackRecords: request.mayLackRecords };
       const isOmitted =
         request.omitsLogMatches === true
-          ? createMatchTest(criteria, { ...view, partialTraces: createPartialTraceFilter(view) })
+          ? createMatchTest(criteria, { ...view, partialTraces: logExpiry && new PartialTraceFilter(logExpiry) })
           : undefined;
-      const expiry = archiveState ? toExpirySource(archiveState) : view.expiry;
+      const expiry = archiveState ? toExpirySource(archiveState) : logExpiry;
       const partialTraces =
         request.includesPartialTraces === true
           ? undefined
@@ -486,9 +489,6 @@ export class SearchService {
     }
   }
 }
-
-const createPartialTraceFilter = ({ expiry }: ReadView): PartialTraceFilter | undefined =>
-  expiry && new PartialTraceFilter(expiry);
 
 /** Returns the tokens of a page that ends at `next`, which is null for the last one. */
 export function toPageTokens(

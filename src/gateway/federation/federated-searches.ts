@@ -82,6 +82,8 @@ interface SearchState {
   gaps: readonly Gap[];
   /** The IDs of traces found in a cell's archive. Null if archives are not searched. */
   readonly archivedTraceIds: Set<string> | null;
+  /** See `SearchPageRequest`. */
+  readonly mayLackRecords?: boolean | undefined;
   /** Selects the traces that the search must not return. */
   readonly isOmitted?: ((traceId: Uint8Array) => Promise<boolean>) | undefined;
 }
@@ -226,8 +228,10 @@ export class FederatedSearchService implements NodeSearches {
     const criteria = { traces: request.query.traces, time: continuation?.time ?? request.time };
     const { traces, time } = criteria;
     const snapshot = new Map(continuation?.snapshot);
-    const logState = { snapshot, gaps: [], archivedTraceIds: null };
+    const { mayLackRecords } = request;
+    const logState = { snapshot, gaps: [], archivedTraceIds: null, mayLackRecords };
     const state: SearchState = {
+      mayLackRecords,
       snapshot,
       tokenSnapshot: continuation?.snapshot,
       gaps: [],
@@ -283,7 +287,7 @@ export class FederatedSearchService implements NodeSearches {
     const expiryGapsByTrace = new Map<string, readonly Gap[]>();
     const partialTraces =
       state.archivedTraceIds === null
-        ? this.#createPartialTraceFilter(fanOut, expiryGapsByTrace)
+        ? this.#createPartialTraceFilter(fanOut, state, expiryGapsByTrace)
         : new PartialTraceFilter({ findGaps: async (traceId) => expiryGapsByTrace.get(toHex(traceId)) ?? [] });
     const view = createReadView({
       clock,
@@ -326,12 +330,17 @@ export class FederatedSearchService implements NodeSearches {
   }
 
   /** A search reads each trace before it asks for its gaps, which fills `gapsByTrace`. */
-  #createPartialTraceFilter(fanOut: CellFanOut, gapsByTrace: ReadonlyMap<string, readonly Gap[]>): PartialTraceFilter {
+  #createPartialTraceFilter(
+    fanOut: CellFanOut,
+    { mayLackRecords }: SearchState,
+    gapsByTrace: ReadonlyMap<string, readonly Gap[]>,
+  ): PartialTraceFilter {
     const source = new FederatedJoinSource(fanOut, new Map(), { ...this.#options, visibility: this.#visibility });
     let loading: Promise<void> | null = null;
     return new PartialTraceFilter({
       findGaps: (traceId) => (loading ??= source.loadExpiry()).then(() => gapsByTrace.get(toHex(traceId)) ?? []),
       mayLackSpans: (spans) => source.mayLackSpans(spans),
+      mayLackRecords,
     });
   }
 }

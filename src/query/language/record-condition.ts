@@ -70,6 +70,12 @@ export function toRecordCondition(
   return tests.length > 1 ? { kind: 'or', operands: tests } : (tests[0] ?? null);
 }
 
+/** Whether a log record can make a span fail one of the query's groups. */
+export function canRecordPreventMatch(condition: TraceCondition): boolean {
+  if ('operands' in condition) return condition.operands.some(canRecordPreventMatch);
+  return 'spans' in condition && toRecordCondition({ kind: 'not', operands: condition.spans }) !== null;
+}
+
 /** Whether a placeholder can meet the condition only through a test that `toRecordCondition` lists. */
 function isRequiredContentTest(condition: SpanCondition | TraceCondition): boolean {
   if (condition.kind === 'or') return condition.operands.every(isRequiredContentTest);

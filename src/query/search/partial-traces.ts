@@ -7,18 +7,27 @@ import { TraceMatcher } from '../filter/trace-matcher.ts';
 import type { JoinSource } from '../join/join-source.ts';
 import { toMonotoneCondition } from '../join/trace-join.ts';
 import type { TraceCondition } from '../language/query.ts';
+import { canRecordPreventMatch } from '../language/record-condition.ts';
 import type { SpanSlice } from '../spans/span-slice.ts';
 import { allTime } from '../time/time-range.ts';
 
 export interface ExpirySource extends Pick<JoinSource, 'mayLackSpans'> {
   /** Resolves with a gap if the trace is known to be partly expired. */
   readonly findGaps: (traceId: Uint8Array) => Promise<readonly Gap[]>;
+  /** Whether a span of such a trace may lack log records that still exist elsewhere. */
+  readonly mayLackRecords?: boolean | undefined;
 }
 
 export type PartialTraceTest = (spans: readonly SpanSlice[]) => Generator<void, boolean, void>;
 
 const isMonotone = (query: TraceCondition): boolean =>
   'operands' in query ? query.operands.every(isMonotone) : toMonotoneCondition(query) === query;
+
+/** Replaces the groups that a missing log record could refute with a condition that never holds. */
+function dropRefutableGroups(query: TraceCondition): TraceCondition {
+  if ('operands' in query) return { kind: query.kind, operands: query.operands.map(dropRefutableGroups) };
+  return canRecordPreventMatch(query) ? { kind: 'or', operands: [] } : query;
+}
 
 export class PartialTraceFilter {
   /** Nonempty once a trace has been omitted. */
@@ -33,8 +42,9 @@ export class PartialTraceFilter {
 
   /** Returns null if no expired span can make a trace match. Each test returns true if its trace must be omitted. */
   compile(query: TraceCondition): ((traceId: Uint8Array) => Promise<PartialTraceTest>) | null {
-    if (isMonotone(query)) return null;
-    const proof = new TraceMatcher(toMonotoneCondition(query), allTime);
+    const isRefutable = this.#source.mayLackRecords === true && canRecordPreventMatch(query);
+    if (isMonotone(query) && !isRefutable) return null;
+    const proof = new TraceMatcher(toMonotoneCondition(isRefutable ? dropRefutableGroups(query) : query), allTime);
     return async (traceId) => {
       const knownGaps = await this.#source.findGaps(traceId);
       return (spans) => this.#isUnproven(proof, traceId, spans, knownGaps);

@@ -2,12 +2,14 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import type { ApiResponse } from '../../../src/api/v1/client-types.ts';
 import { minuteMs } from '../../../src/common/units.ts';
 import { runCli } from '../../cli/run-quorate.ts';
 import { TestGateway } from '../../gateway/test-gateway.ts';
 import { restartWithArchiveOnly } from '../../support/archived-node.ts';
 import { createTestDirectory } from '../../support/fixtures.ts';
-import { deriveTraceId, type JsonSpan, sendSpans, toNs } from '../../support/json-spans.ts';
+import { sendLogs } from '../../support/json-logs.ts';
+import { deriveTraceId, getJson, type JsonSpan, sendSpans, toNs } from '../../support/json-spans.ts';
 import { eventually } from '../../support/quorate-client.ts';
 import { TestNode } from '../test-node.ts';
 
@@ -31,10 +33,13 @@ beforeAll(async () => {
   const options = { archive: { location: join(directory, 'archive'), everyMs: 1_000, keep: [], duckdb: null } };
   node = await TestNode.start(options);
   await sendSpans(node.url, [createSpan('split', 'root', 'web', nowMs - 30 * minuteMs)]);
-  node = await restartWithArchiveOnly(node, options, 1);
+  const refund = { trace: 'refunded', span: 'sale', timeNs: toNs(nowMs - 30 * minuteMs), values: { refund: 1 } };
+  await sendLogs(node.url, [{ ...refund, eventName: 'refund' }]);
+  node = await restartWithArchiveOnly(node, options, 2);
   const loggedMs = fromMs + 2 * minuteMs;
   await sendSpans(node.url, [
     createSpan('split', 'child', 'pay', loggedMs, 'root'),
+    createSpan('refunded', 'sale', 'till', toMs + minuteMs),
     // A join reads fewer traces whole.
     ...Array.from({ length: 130 }, (_, n) => createSpan(`whole ${n}`, `whole ${n}`, 'bulk', loggedMs)),
   ]);
@@ -90,6 +95,21 @@ describe.each(['node', 'gateway'])('on a %s', (target) => {
   test.each(['longest', 'oldest'])('a ranking of the %s traces decides the trace in the archive', async (order) => {
     const ranking = await read('/api/v1/traces', { q: '{service:pay} !{error}', order });
     expect(ranking).toEqual({ status: 200, gaps: null, text: expect.stringContaining(splitId) });
+  });
+
+  test('a search without a start omits a span that its archived log record excludes', async () => {
+    const traceIds: string[] = [];
+    let after: string | null = null;
+    do {
+      const parameters: Record<string, string> = {
+        q: '-refund=* -service:bulk cur=EUR',
+        ...(after !== null && { after }),
+      };
+      const page = await getJson<ApiResponse<'searchTraces'>>(`${getUrl()}/api/v1/traces`, parameters);
+      traceIds.push(...page.traces.map(({ traceId }) => traceId));
+      after = page.next;
+    } while (after !== null);
+    expect(traceIds).toEqual([splitId]);
   });
 
   test('a TraceQL metric with a relation fails', async () => {
