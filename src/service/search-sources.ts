@@ -30,6 +30,13 @@ export interface SearchSources {
   readonly hasStart: boolean;
 }
 
+/** A node that is still fetching the archive's journal cannot tell, which must not fail a search that the log decides. */
+const mayHaveArchive = (searches: ArchivePredictor): Promise<boolean> =>
+  searches.findArchivedGaps(allTime).then(
+    (gaps) => gaps.length > 0,
+    () => true,
+  );
+
 /** The sources of one page of a search. */
 export class PageSources {
   readonly #mode: ArchiveMode;
@@ -107,7 +114,7 @@ export class PageSources {
       this.#mode !== 'never' &&
       this.#stage !== 'both' &&
       canRecordPreventMatch(request.query.traces) &&
-      (await searches.findArchivedGaps(allTime)).length > 0;
+      (await mayHaveArchive(searches));
     const after = this.#after;
     if (!this.includesArchive) return { ...request, after, mayLackRecords, isRestartable: this.#mode !== 'never' };
     const archive = signal ?? new AbortController().signal;

@@ -1,9 +1,11 @@
 /** Reads of a range that the log covers, whose result depends on the archived part of a trace. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { ApiResponse } from '../../../src/api/v1/client-types.ts';
+import { QuorateError } from '../../../src/common/errors.ts';
 import { minuteMs } from '../../../src/common/units.ts';
+import { SearchService } from '../../../src/service/searches.ts';
 import { runCli } from '../../cli/run-quorate.ts';
 import { TestGateway } from '../../gateway/test-gateway.ts';
 import { restartWithArchiveOnly } from '../../support/archived-node.ts';
@@ -125,6 +127,17 @@ describe.each(['node', 'gateway'])('on a %s', (target) => {
       expect(await read('/tempo/api/search', { q })).toMatchObject({ status: 200, gaps: 'expired' });
     },
   );
+});
+
+test('a negated attribute needs no journal of the archive if the log has the whole traces', async () => {
+  const spy = vi.spyOn(SearchService.prototype, 'findArchivedGaps').mockImplementation(async ({ fromNs }) => {
+    if (fromNs === 0n) throw new QuorateError('unavailable', 'the journal is incomplete');
+    return [];
+  });
+  onTestFinished(() => spy.mockRestore());
+  const parameters = { q: 'service:bulk -refund=*', from: String(fromMs), to: String(toMs), limit: '200' };
+  const { traces } = await getJson<ApiResponse<'searchTraces'>>(`${node.url}/api/v1/traces`, parameters);
+  expect(traces).toHaveLength(130);
 });
 
 test('quorate trace aggregate exits with 1, unless it opts out of the archive', async () => {
