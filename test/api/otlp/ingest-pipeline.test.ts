@@ -72,7 +72,7 @@ test.each([
   ['log records', { signal: 'logs' }],
   ['Zipkin spans', { translate: async () => Promise.reject(new Error('not admitted')) }],
 ] as const)('reports %s that can never fit in the memory budget as too large', async (_, format) => {
-  const write = async (): Promise<ClientAcknowledgement> => ({ mode: 'cp', rejectedSpans: 0, message: '' });
+  const write = async () => ({ mode: 'cp', rejectedSpans: 0, message: '' }) as const;
   const ingestPipeline = new IngestPipeline({
     tenants: { admitExport: () => null },
     store: { getAdmissionError: () => null, write, writeLogs: write },

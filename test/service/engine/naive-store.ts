@@ -39,7 +39,7 @@ export const hasEvenKind = ({ kind = 0 }: { readonly kind?: number }): boolean =
 
 export const getStartNs = (span: NaiveSpan): bigint => BigInt(span.startTimeUnixNano ?? 0);
 
-export const isFinishedSpan = (span: NaiveSpan): boolean => BigInt(span.endTimeUnixNano ?? 0) >= getStartNs(span);
+const isFinishedSpan = (span: NaiveSpan): boolean => BigInt(span.endTimeUnixNano ?? 0) >= getStartNs(span);
 
 /** Keeps the version of each span that aggregations count. */
 export const listCounted = (spans: readonly JoinedSpan[]): JoinedSpan[] =>

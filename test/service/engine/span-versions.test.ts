@@ -126,7 +126,7 @@ test('a TraceQL relation connects spans that have several versions, and its metr
   const cluster = await EngineCluster.launch([openNode]);
   const [node] = cluster.nodes;
   const parent = createVersion('completed', {});
-  const spans = [parent, { ...parent, spanId: 'c'.repeat(16), parentSpanId: parent.spanId }];
+  const spans = [parent, { ...parent, spanId: 'c'.repeat(16), parentSpanId: parent.spanId as string }];
   await cluster.send(
     node,
     spans.map((span) => ({ ...span, endTimeUnixNano: '0' })),
