@@ -92,7 +92,7 @@ export function rejectWrongResults(found: ReadonlySet<string>, measures: readonl
       throw badRequest(
         `some values of ${measure.operand} are in an array of maps whose elements cannot be told apart, as in a resource, a scope or the body of a log record: remove the keys and conditions that read this array, or send it as an attribute of the span, event or record`,
       );
-    if ((measure.kind === 'sum' || measure.kind === 'avg') && found.has(toParallelListCaveat(measure.operand)))
+    if (measure.kind !== 'distinct' && found.has(toParallelListCaveat(measure.operand)))
       throw badRequest(
         `a span has several values both of ${measure.operand} and of a key, so each of its amounts would count in all of those groups: remove that key, or send each amount together with its key, in an event or as an element of an array of maps`,
       );

@@ -265,7 +265,7 @@ test('an amount in an array of maps has the keys and conditions of its own eleme
   }
 });
 
-test('a sum or an average is rejected if several amounts of a span share several values of a key', async () => {
+test('a numeric measure is rejected if several amounts of a span share several values of a key', async () => {
   const cents = [100, 900];
   const cur = ['EUR', 'JPY'];
   const amounts = cents.map((value) => ({ cents: value }));
@@ -287,7 +287,7 @@ test('a sum or an average is rejected if several amounts of a span share several
   const measure = await store([Object.values(rejected), accepted], [createRecord(logged, { cents, cur })]);
   const refusal = { code: 'bad-request', message: expect.stringContaining('several values') };
   for (const service of Object.keys(rejected)) {
-    for (const name of ['sum(cents)', 'avg(cents)'])
+    for (const name of ['sum(cents)', 'avg(cents)', 'min(cents)', 'max(cents)', 'p50(cents)'])
       await expect(measure(`service:${service}`, [name], 'cur'), service).rejects.toMatchObject(refusal);
     expect(toTable(await measure(`service:${service}`, ['sum(cents)'], 'service'))).toEqual({ [service]: 1_000 });
     expect(toTable(await measure(`service:${service}`, ['count'], 'cur'))).toEqual({ EUR: 1, JPY: 1 });

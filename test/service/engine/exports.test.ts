@@ -47,10 +47,6 @@ const queries = [
   ...['text:declined or currency=EUR', '-amount=1 -text:declined', '{service:cart amount>0} {error}'],
 ];
 
-/** Unlike sums, these are not rejected if several amounts of a span share several values of a key. */
-const listExtremes = (...operands: string[]): string[] =>
-  operands.flatMap((operand) => ['min', 'p50', 'max'].map((kind) => `${kind}(${operand})`));
-
 function toRefusal(error: unknown): string {
   if (error instanceof QuorateError && error.code === 'bad-request') return error.message;
   throw error;
@@ -146,8 +142,9 @@ test('exports and reports on varied spans open no indexed pack, and assemble no 
     for (const query of ['service:cart', 'currency=EUR', '-currency=EUR'])
       expect((await exportSpans({ query, columns: everyColumn, format })).rows).toBeGreaterThan(30);
   expect((await exportSpans({ query: '', columns: ['root.operation', 'amount'] })).rows).toBeGreaterThan(368);
-  const report = await measure('currency!=USD', ['currency', 'event.name'], listExtremes('amount', 'item.cents'));
+  const report = await measure('currency!=USD', ['currency', 'event.name'], ['sum(amount)']);
   expect(report.groups.length).toBeGreaterThan(1);
+  expect((await measure('currency!=USD', ['service'], ['sum(item.cents)'])).groups.length).toBeGreaterThan(1);
   overrideLimit('exportPageBytes', 4_000);
   expect((await exportSpans({ query: '', columns: defaultColumns })).rows).toBe(368);
   expect(getCounts()).toEqual({ openedPacks: 0, wholeSpans: 0 });
@@ -245,8 +242,8 @@ test.each(seeds)('seed %i: columns give the same exports and amounts as whole sp
       if (await compareReports(state, request.query, by, ['sum(amount)', 'sum(item.cents)'])) continue;
       // The data has parallel lists, and an array of maps in a resource. A refusal must not hide the other amounts.
       await compareReports(state, request.query, by, ['sum(amount)']);
-      await compareReports(state, request.query, by, listExtremes('item.cents'));
-      expect(await compareReports(state, request.query, by, listExtremes('amount'))).toBe(true);
+      await compareReports(state, request.query, ['service'], ['sum(item.cents)']);
+      expect(await compareReports(state, request.query, ['service'], ['sum(amount)'])).toBe(true);
     }
     expect(await compareReports(state, 'service:cart item.cents>5', [], ['sum(amount)', 'sum(item.cents)'])).toBe(true);
   }
