@@ -53,8 +53,8 @@ test.each([
   ['usage', 'aggregateUsage', null, { searchedToNs: 1n }, 'not-searched; reason=time'],
   ['traces/differences?failed=true', 'findDifferences', 'inside', { isComplete: false }, 'not-searched; reason=sample'],
   ['traces', 'readPage', 'end', { isTruncated: true, next: 'cursor' }, 'more-pages'],
-  ['traces?order=oldest', 'withSearchView', 'end', { isTruncated: true }, 'not-searched; reason=search'],
-  ['turns', 'withSearchView', 'end', { isTruncated: true }, 'not-searched; reason=search'],
+  ['traces?order=oldest', 'withSearchView', null, { isTruncated: true }, 'not-searched; reason=search'],
+  ['turns', 'withSearchView', null, { isTruncated: true }, 'not-searched; reason=search'],
 ])('/%s has a gap if %s ends early', async (path, method, part, fields, item) => {
   inject(SearchService.prototype, method, part, fields);
   expect(await fetchGapsHeader(path)).toBe(item);

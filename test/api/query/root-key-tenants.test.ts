@@ -59,12 +59,12 @@ test('a root from another tenant marks the result', async () => {
   expect(await exportLines('split')).toMatch(/4,cy.*another tenant/s);
 });
 
-test('an export warns about copies only if they have the same tenant, service and kind', async () => {
+test('spans are versions of each other in an export only if they have the same tenant, service and kind', async () => {
   const twin = createPayment('twin', 8);
   for (const tenant of ['a', 'b']) await sendSpans(node.url, [twin], asClient('ops', tenant));
   // Zipkin gives the client and the server side of a call the same ID.
   await sendSpans(node.url, [{ ...twin, kind: 2 }], asClient('ops', 'a'));
   expect(await exportLines('twin')).toMatch(/"rows":3,"isComplete":true,"warnings":\["No span [^"]*root.user[^"]*"\]/);
   await sendSpans(node.url, [{ ...twin, values: { cents: 9 } }], asClient('ops', 'a'));
-  expect(await exportLines('twin')).toMatch(/"rows":4,"isComplete":true,.*sent several times/);
+  expect(await exportLines('twin')).toMatch(/"rows":3,"isComplete":false,.*sent several times/);
 });

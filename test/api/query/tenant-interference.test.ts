@@ -65,7 +65,7 @@ test('the service map counts identical calls of two tenants twice', async () => 
   ];
   for (const tenant of ['left', 'right']) await sendSpans(node.url, spans, select(tenant));
   const readEdges = async (tenants: string): Promise<object[]> =>
-    (await read<{ edges: object[] }>(tenants, '/api/v1/map', { last: '1h' })).edges;
+    (await read<{ edges: object[] }>(tenants, '/api/v1/map', {})).edges;
   expect(await readEdges('left')).toMatchObject([{ from: 'web', to: 'cart', calls: 1 }]);
   expect(await readEdges('left|right')).toMatchObject([{ from: 'web', to: 'cart', calls: 2 }]);
 });

@@ -53,8 +53,10 @@ test.each(Object.entries<Route>(routes))('%s parses the documented defaults, cho
     if (schema.safeParse(undefined).success) expect(() => parse({}, name, 0), name).not.toThrow();
     else expect(() => parse({}, name, 0), name).toThrow();
     if (documented.default !== undefined) expect(parse({}, name, 0), name).toBe(documented.default);
-    const booleans = documented.type === 'boolean' ? (documented.const === true ? [true] : [true, false]) : [];
-    for (const value of [...(documented.enum ?? []), ...booleans]) expect(parseValue(value), name).toBe(value);
+    const booleans = documented.type === 'boolean' ? [documented.const ?? [true, false]].flat() : [];
+    const toParsed = (value: unknown): unknown => (name === 'archive' ? (value === true ? 'always' : 'never') : value);
+    for (const value of [...(documented.enum ?? []), ...booleans])
+      expect(parseValue(value), name).toBe(toParsed(value));
     const { minimum, maximum } = documented;
     if (minimum !== undefined) expect(parseValue(minimum), name).toBe(minimum);
     if (maximum !== undefined && maximum < Number.MAX_SAFE_INTEGER) {

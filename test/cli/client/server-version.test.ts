@@ -1,4 +1,5 @@
 /** Every command refuses a server before 1.2.0, and sends it nothing but the version check. */
+import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -24,15 +25,17 @@ const unknownRoute = createError(404, 'no-such-path');
 /** Starts a server that has `/livez`, as release 1.1.0 does, and records the path of each request. */
 async function startServer(responses: Record<string, MockResponse>): Promise<{ url: string; paths: string[] }> {
   const paths: string[] = [];
+  // A process checks each URL once, and an earlier test may have had the same port.
+  const prefix = `/${randomUUID()}`;
   const server = createServer((request, response) => {
-    const path = request.url?.replace(/\?.*/, '') ?? '';
+    const path = request.url?.slice(prefix.length).replace(/\?.*/, '') ?? '';
     paths.push(path);
     const [status, body] = responses[path] ?? (path === '/livez' ? [200, { alive: true }] : unknownRoute);
     response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(body));
   }).listen(0, '127.0.0.1');
   onTestFinished(() => server.close().closeAllConnections());
   await once(server, 'listening');
-  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, paths };
+  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}${prefix}`, paths };
 }
 
 test('refuses an old server before a read, a change or an export', async () => {

@@ -72,7 +72,7 @@ test('`cluster status` explains why a node that was not sent the session reports
   const { code, stdout, stderr } = await runCli(['cluster', 'status', '--url', url], {
     XDG_STATE_HOME: stateDirectory,
   });
-  expect([code, stderr, stdout]).toEqual([0, '', expect.stringContaining(`quorate login --url ${aliasUrl}`)]);
+  expect([code, stderr, stdout]).toEqual([0, '', expect.stringContaining(`quorate login --url '${aliasUrl}'`)]);
   expect(requests).toEqual([
     ['/api/v1/cluster', sessionHeaders.authorization],
     ['/api/v1/cluster', undefined],
