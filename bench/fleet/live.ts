@@ -43,8 +43,8 @@ export const liveSpansPerSecond = 3_000;
 /** The new spans last this long, and the ranges of the jobs include all of them. */
 const liveRangeMs = 2 * hourMs;
 
-/** In multiples of `seconds`. By default, the warm-up is a minute longer than the default `--pack-after`. */
-const phaseLengths = { warmUp: 36, afterRestart: 1, ingestAlone: 3 };
+/** In multiples of `seconds`. By default, the warm-up lasts until the first new spans have a run index. */
+const phaseLengths = { warmUp: 18, afterRestart: 1, ingestAlone: 3 };
 
 /** The files of the log also have entries that were packed but not yet compacted away, which retention does not count. */
 const countedLogShare = 0.75;

@@ -1,5 +1,6 @@
 /** The HTTP requests of the fleet's jobs. Like a browser or Grafana, `fetch` accepts compressed responses. */
 import type { AggregateResponse } from '../../src/common/aggregate-response.ts';
+import { incompleteMarker } from '../../src/common/export-stream.ts';
 import { formatIsoTime } from '../../src/common/format.ts';
 import { sumBy } from '../harness/statistics.ts';
 import { formatLastNs } from '../peers/stores.ts';
@@ -32,12 +33,13 @@ export async function fetchBody(
   url: string,
   parameters: QueryParameters = {},
   request: RequestInit = {},
+  readBody = async (response: Response): Promise<Buffer> => Buffer.from(await response.arrayBuffer()),
 ): Promise<Buffer> {
   const search = new URLSearchParams();
   for (const [name, values] of Object.entries(parameters))
     for (const value of [values].flat()) search.append(name, String(value));
   const response = await fetch(`${url}?${search.toString()}`, request);
-  const body = Buffer.from(await response.arrayBuffer());
+  const body = await readBody(response);
   if (!response.ok && response.status !== 404) throw new Error(`status ${response.status}: ${String(body).trim()}`);
   const gaps = response.headers.get('quorate-gaps') ?? '';
   // A search that stops early has too few traces, which the check of its answer reports.
@@ -165,6 +167,20 @@ export function parseCsv(text: string): Row[] {
   return rows.map((cells) => Object.fromEntries(header.map((name, column) => [name, cells[column]])));
 }
 
+/** Like `readReport`, this accepts expiry, after which a node ends the file with a marker and closes the connection. */
+async function readExport({ body }: Response): Promise<Buffer> {
+  const chunks: Uint8Array[] = [];
+  try {
+    for await (const chunk of body ?? []) chunks.push(chunk as Uint8Array);
+    return Buffer.concat(chunks);
+  } catch (error) {
+    const file = Buffer.concat(chunks);
+    const markerStart = file.lastIndexOf(`"${incompleteMarker}`);
+    if (markerStart === -1 || !file.includes('has expired', markerStart)) throw error;
+    return file.subarray(0, markerStart);
+  }
+}
+
 /** The answer is the sum of `readAmount` over the rows, which may use only the columns that both stores name alike. */
 export const exportSpans = (
   range: TimeRange,
@@ -173,7 +189,12 @@ export const exportSpans = (
   readAmount: (row: Row) => number,
 ): Required<Requests> => ({
   async quorate({ url }) {
-    const body = await fetchBody(`${url}/api/v1/export/spans`, { ...parameters, ...formatRange(range) });
+    const body = await fetchBody(
+      `${url}/api/v1/export/spans`,
+      { ...parameters, ...formatRange(range) },
+      {},
+      readExport,
+    );
     return sumBy(parseCsv(String(body)), readAmount);
   },
   victoriaTraces: askLogsQl(range, `${logsql} | sort by (_time)`, (rows) => sumBy(rows, readAmount)),

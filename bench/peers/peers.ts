@@ -169,16 +169,16 @@ export async function withRunning<Result>(
   }
 }
 
-/** This checkout is loaded last, and has its default `--pack-after`. The measurement ends once it starts packing. */
+/** This checkout is loaded last, and packs after five minutes. The measurement ends once it starts packing. */
 async function measureRecent(
   { Quorate: measuredProgram = currentProgramPath, baseline }: PeersSettings['programs'],
   { bodies, passCount }: Workload,
   queries: readonly QueryCase[],
   { rounds, temporaryDirectory }: PeersOptions,
 ): Promise<Row[]> {
-  const prepare = (name: StoreName, program: string, packAfter: string | null) =>
+  const prepare = (name: StoreName, program: string, packAfter: string) =>
     QuorateStore.prepare(name, program, join(temporaryDirectory, `recent-${name}`), packAfter);
-  const quorate = await prepare('Quorate', measuredProgram, null);
+  const quorate = await prepare('Quorate', measuredProgram, '5m');
   const stores = baseline === undefined ? [quorate] : [await prepare('baseline', baseline, 'off'), quorate];
   return withRunning(stores, async () => {
     logProgress('loading recent spans');

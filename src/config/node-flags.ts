@@ -268,7 +268,7 @@ const storageSettings = {
     description:
       'Age at which this node rewrites spans as packs, which take about a third of the space and are faster to search. If set to `off`, the node stops writing new packs but still reads existing ones.',
     parse: parsePackAfter,
-    default: '5m',
+    default: '30s',
   },
   'max-format-level': {
     kind: 'scalar',

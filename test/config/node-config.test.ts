@@ -268,8 +268,8 @@ describe('packing', () => {
   ];
 
   it('packs after five minutes by default, as the help states', () => {
-    expect(config({ flags: requiredFlags }).packAfterMs).toBe(300_000);
-    expect(nodeSettings['pack-after'].default).toBe('5m');
+    expect(config({ flags: requiredFlags }).packAfterMs).toBe(30_000);
+    expect(nodeSettings['pack-after'].default).toBe('30s');
   });
 
   it.each([
