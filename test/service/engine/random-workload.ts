@@ -82,14 +82,27 @@ export class RandomWorkload {
       // Index windows are closed only on a tick.
       await this.#cluster.runFor(random.pick([0, 0, limits.tickMs]));
       const node = random.pick(nodes);
+      if (this.#exports.length > 0 && random.below(5) === 0) await this.#sendLookalikes(node, nodes);
       const writes = Array.from({ length: random.pick([1, 1, 2, 3]) }, () => {
         if (this.#exports.length === 0) return this.#write(node, this.#createExport(20));
         if (random.below(100) < this.#resendPercent) return this.#write(node, this.#createResend());
         if (random.below(5) === 0) return this.#writeRecords(node);
-        return this.#write(node, random.below(5) === 0 ? this.#createLookalikes() : this.#createExport());
+        return this.#write(node, this.#createExport());
       });
       await this.#cluster.scheduler.complete(Promise.all(writes));
     }
+  }
+
+  /**
+   * The version that counts is the first in the log. In mode ap, that is the one which was sent first only if no other
+   * node has unreplicated spans.
+   */
+  async #sendLookalikes(node: ClusterNode, nodes: readonly ClusterNode[]): Promise<void> {
+    const isOrdered = (): boolean =>
+      nodes.length === 1 || nodes.every(({ runningStore }) => runningStore.cluster.unreplicated.blocks === 0);
+    await this.#cluster.runUntil(isOrdered);
+    await this.#cluster.scheduler.complete(this.#write(node, this.#createLookalikes()));
+    await this.#cluster.runUntil(isOrdered);
   }
 
   /** Sends an export that becomes a block with several frames and a summary. */
@@ -183,7 +196,8 @@ export class RandomWorkload {
   #createLookalikes(): SentExport {
     const random = this.#random;
     const original = random.pick(this.#exports);
-    const spans = original.spans.slice(0, 5);
+    // A block does not keep the order of two versions within one export.
+    const spans = [...new Map(original.spans.slice(0, 5).map((span) => [span.spanId, span])).values()];
     const tenant = random.pick(tenantNames);
     const isNewTenant = (): boolean =>
       this.oracle.sentSpans.every((sent) => sent.tenant !== tenant || !spans.includes(sent.span));
