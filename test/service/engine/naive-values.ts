@@ -56,8 +56,9 @@ export function sumHundredths(
       const keyValue = (owner && findValue(owner, key)) ?? findInherited(span, key);
       const groups = keyValue === undefined ? (owner === null ? listKeyValues(span, key) : []) : listTexts(keyValue);
       const texts = listTexts((owner === null ? findInherited(span, amount) : findValue(owner, amount)) ?? {});
+      // Equal log records share their object, but each has its own list.
+      const holder = owner !== null && findValue(owner, key) !== undefined ? { ...owner } : span;
       for (const text of texts.filter((candidate) => /^-?[\d.]+$/.test(candidate))) {
-        const holder = owner !== null && findValue(owner, key) !== undefined ? owner : span;
         if (listHolders.has(holder)) return null;
         if (new Set(groups).size > 1) listHolders.add(holder);
         for (const group of [undefined, ...(groups.length === 0 ? [null] : new Set(groups))])
