@@ -65,7 +65,8 @@ export class TestNode {
       alertGateway = null,
       alertGatewayToken = null,
       archive = null,
-      packAfterMs = limits.packAfterMs,
+      // With the default, a slow machine would pack spans that a fast one does not.
+      packAfterMs = 300_000,
       ...clientLimits
     }: Partial<
       ClientLimits &

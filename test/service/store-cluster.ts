@@ -3,7 +3,6 @@
  * time.
  */
 import type { ArchiveReader } from '../../src/archive/archive-reader.ts';
-import { limits } from '../../src/common/limits.ts';
 import type { LeaderSettings } from '../../src/common/safety-policy.ts';
 import type { Codec } from '../../src/platform/codec.ts';
 import { type FormatRange, supportedFormatLevels } from '../../src/raft/format-level.ts';
@@ -50,8 +49,8 @@ export class ClusterNode {
   maxFormatLevel: number | null = null;
   /** The `--mode` flag. */
   mode: Mode | null = null;
-  /** The `--pack-after` flag. */
-  packAfterMs: number | null = limits.packAfterMs;
+  /** The `--pack-after` flag. Most tests end before it, so their spans stay in blocks. */
+  packAfterMs: number | null = 300_000;
   codec: Codec = simCodec;
   /** The flags that the safety policy covers. */
   policy: PolicyOptions = {};
