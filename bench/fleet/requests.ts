@@ -1,7 +1,11 @@
 /** The HTTP requests of the fleet's jobs. Like a browser or Grafana, `fetch` accepts compressed responses. */
+import { once } from 'node:events';
+import { get, type IncomingMessage } from 'node:http';
+import { finished } from 'node:stream/promises';
 import type { AggregateResponse } from '../../src/common/aggregate-response.ts';
-import { incompleteMarker } from '../../src/common/export-stream.ts';
+import { formatIncompleteLine } from '../../src/common/export-stream.ts';
 import { formatIsoTime } from '../../src/common/format.ts';
+import { describeGaps } from '../../src/common/gaps.ts';
 import { sumBy } from '../harness/statistics.ts';
 import { formatLastNs } from '../peers/stores.ts';
 import type { TimeRange } from '../peers/workload.ts';
@@ -29,17 +33,20 @@ export const eventField = (key: string): string => `"event:event_attr:${key}:0"`
 export const serviceStream = (service: string): string => `{${resourceField('service.name')}="${service}"}`;
 
 /** Status 404 is not an error, because it is the right response to an unknown trace ID. */
+function formatUrl(url: string, parameters: QueryParameters): string {
+  const search = new URLSearchParams();
+  for (const [name, values] of Object.entries(parameters))
+    for (const value of [values].flat()) search.append(name, String(value));
+  return `${url}?${search.toString()}`;
+}
+
 export async function fetchBody(
   url: string,
   parameters: QueryParameters = {},
   request: RequestInit = {},
-  readBody = async (response: Response): Promise<Buffer> => Buffer.from(await response.arrayBuffer()),
 ): Promise<Buffer> {
-  const search = new URLSearchParams();
-  for (const [name, values] of Object.entries(parameters))
-    for (const value of [values].flat()) search.append(name, String(value));
-  const response = await fetch(`${url}?${search.toString()}`, request);
-  const body = await readBody(response);
+  const response = await fetch(formatUrl(url, parameters), request);
+  const body = Buffer.from(await response.arrayBuffer());
   if (!response.ok && response.status !== 404) throw new Error(`status ${response.status}: ${String(body).trim()}`);
   const gaps = response.headers.get('quorate-gaps') ?? '';
   // A search that stops early has too few traces, which the check of its answer reports.
@@ -167,18 +174,20 @@ export function parseCsv(text: string): Row[] {
   return rows.map((cells) => Object.fromEntries(header.map((name, column) => [name, cells[column]])));
 }
 
-/** Like `readReport`, this accepts expiry, after which a node ends the file with a marker and closes the connection. */
-async function readExport({ body }: Response): Promise<Buffer> {
-  const chunks: Uint8Array[] = [];
-  try {
-    for await (const chunk of body ?? []) chunks.push(chunk as Uint8Array);
-    return Buffer.concat(chunks);
-  } catch (error) {
-    const file = Buffer.concat(chunks);
-    const markerStart = file.lastIndexOf(`"${incompleteMarker}`);
-    if (markerStart === -1 || !file.includes('has expired', markerStart)) throw error;
-    return file.subarray(0, markerStart);
-  }
+/**
+ * Like `readReport`, this accepts expiry, after which a node ends the file with a marker and closes the connection.
+ * `fetch` would discard the bytes that it has not delivered by then. Exports are never compressed.
+ */
+async function fetchExport(url: string): Promise<string> {
+  const [response] = (await once(get(url), 'response')) as [IncomingMessage];
+  const chunks: Buffer[] = [];
+  await finished(response.on('data', (chunk: Buffer) => chunks.push(chunk))).catch(() => undefined);
+  const file = Buffer.concat(chunks).toString();
+  if (response.statusCode !== 200) throw new Error(`status ${response.statusCode}: ${file.trim()}`);
+  if (response.complete) return file;
+  const expiryLine = formatIncompleteLine(describeGaps([{ kind: 'expired' }], 'time range').join(' '));
+  if (!file.endsWith(expiryLine)) throw new Error(`the export is incomplete: ${file.slice(-200)}`);
+  return file.slice(0, -expiryLine.length);
 }
 
 /** The answer is the sum of `readAmount` over the rows, which may use only the columns that both stores name alike. */
@@ -189,13 +198,8 @@ export const exportSpans = (
   readAmount: (row: Row) => number,
 ): Required<Requests> => ({
   async quorate({ url }) {
-    const body = await fetchBody(
-      `${url}/api/v1/export/spans`,
-      { ...parameters, ...formatRange(range) },
-      {},
-      readExport,
-    );
-    return sumBy(parseCsv(String(body)), readAmount);
+    const file = await fetchExport(formatUrl(`${url}/api/v1/export/spans`, { ...parameters, ...formatRange(range) }));
+    return sumBy(parseCsv(file), readAmount);
   },
   victoriaTraces: askLogsQl(range, `${logsql} | sort by (_time)`, (rows) => sumBy(rows, readAmount)),
 });
