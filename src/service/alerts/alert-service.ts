@@ -189,7 +189,8 @@ export class AlertService {
   async #backtest(request: BacktestRequest, views: ReadViewFactory): Promise<AlertTestResponse> {
     const { node, events, toReads } = this.#deps;
     const { clock } = node.context.platform;
-    const [{ fromMs, isCanceled }, { query }] = [request, views];
+    const { fromMs, isCanceled } = request;
+    const { query } = views;
     const rules = request.rules.map((rule) => getRuleAtLevel(rule, this.#formatLevel));
     const nowMs = Math.floor(events.logTimeMs);
     const toMs = Math.min(request.toMs, nowMs);

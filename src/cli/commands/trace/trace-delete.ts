@@ -253,7 +253,8 @@ async function deleteListedTraces(ids: readonly string[], settings: DeleteSettin
 
 async function deleteWhere(selection: DeletionSelection, settings: DeleteSettings): Promise<void> {
   const scope = await resolveScope(settings);
-  const [clusterSearches, startMs] = [[] as TenantMatches[], Date.now()];
+  const clusterSearches: TenantMatches[] = [];
+  const startMs = Date.now();
   for (const tenant of scope.tenants) {
     const search = await findMatches(selection, tenant, settings).catch((error: unknown) => {
       if (selection.isVerbatim) throw error;

@@ -46,7 +46,8 @@ export async function withArchive(view: ReadView, deps: ArchiveViewDeps): Promis
   ): Promise<Result> => {
     const rows = new ArchiveRows(scanView, { reader: archive.reader, scanner, files: visibleFiles });
     const result = await read(rows);
-    const [names, faults] = [new Set(files.map(({ name }) => name)), [...rows.faults.values()]];
+    const names = new Set(files.map(({ name }) => name));
+    const faults = [...rows.faults.values()];
     await requireStillArchived(archive, files, faults).catch(() => {
       throw createStaleSnapshotError('archive files expired or were rewritten');
     });
