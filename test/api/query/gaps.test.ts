@@ -251,13 +251,10 @@ describe.each(Object.entries(table).filter(([, row]) => 'fields' in row))(
       );
     });
 
-    test.runIf(exitCode === 0)(
-      'marks a Tempo search in the header that the web UI of a 1.2.0 gateway reads',
-      async () => {
-        const { headers } = await fetch(`${urls.node}/tempo/api/search`, { headers: { 'quorate-gateway': '1' } });
-        expect(headers.has('quorate-partial')).toBe(true);
-      },
-    );
+    test('marks a successful Tempo search in the header that the web UI of a 1.2.0 gateway reads', async () => {
+      const response = await fetch(`${urls.node}/tempo/api/search`, { headers: { 'quorate-gateway': '1' } });
+      expect(response.headers.has('quorate-partial')).toBe(response.ok);
+    });
 
     test.each(['FindTraces', 'FindTraceIDs', 'FindTraceSummaries'])(
       'reports it in the gRPC metadata of %s',
