@@ -180,9 +180,9 @@ export interface OperationBaseline {
 /** A service or one of its dependencies in `GET /api/v1/map`. */
 export interface MapNode {
   readonly name: string;
-  /** `outside` is an address that either sends no spans or is shared by several services. */
+  /** `outside` is an address whose calls no span answered, and that is not known to belong to one service. */
   readonly kind: 'service' | 'database' | 'messaging' | 'outside';
-  /** For example `postgresql` or `kafka`. Only set for databases and brokers that are identified by their address. */
+  /** For example `postgresql` or `kafka`. Only set for databases and brokers that are not named after it. */
   readonly system?: string;
   /** The number of calls that this service received from uninstrumented callers. */
   readonly otherCalls?: number;
@@ -191,10 +191,7 @@ export interface MapNode {
 export interface MapEdge {
   readonly from: string;
   readonly to: string;
-  /**
-   * A query that matches exactly the counted spans. Absent if the caller records no destination address, in which case
-   * the edge is derived from parent-child relationships in traces.
-   */
+  /** Matches exactly the counted spans, and with ` error` appended the failed ones. Absent if it would be too long. */
   readonly query?: string;
   /** Present if the numbers are estimates ("about this many"). */
   readonly about?: true;

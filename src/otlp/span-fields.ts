@@ -4,10 +4,12 @@
  */
 import {
   attributesTag,
+  boolTag,
   endTimeTag,
   envelopeTag,
   eventAttributesTag,
   eventsTag,
+  integerTag,
   keyTag,
   kindTag,
   linkAttributesTag,
@@ -305,6 +307,25 @@ export function readStringAttribute(
 ): { readonly key: Uint8Array; readonly text: Uint8Array } {
   const reader = new WireReader(bytes, start, end);
   return { key: findLastField(reader, keyTag), text: readStringValue(new WireReader(findLastField(reader, valueTag))) };
+}
+
+/** Like `readStringAttribute`, but `readText` also formats a boolean, and an integer from 0 to 2^32 - 1. */
+export function readScalarAttribute(
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+): { readonly key: Uint8Array; readonly readText: () => string } {
+  const reader = new WireReader(bytes, start, end);
+  const readText = (): string => {
+    const value = new WireReader(findLastField(reader, valueTag));
+    const tag = value.bytes[0];
+    if (tag !== integerTag && tag !== boolTag) return Buffer.from(readStringValue(value)).toString();
+    value.readTag();
+    value.readVarint64();
+    if (tag === boolTag) return String(value.low !== 0);
+    return value.high === 0 ? String(value.low >>> 0) : '';
+  };
+  return { key: findLastField(reader, keyTag), readText };
 }
 
 /**

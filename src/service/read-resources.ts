@@ -1,7 +1,6 @@
 /** The resources that the reads of all clients share on a node, and that keep reads from starving its other work. */
 import { limits } from '../common/limits.ts';
 import { Semaphore } from '../platform/semaphore.ts';
-import { CallGraphScanner } from '../query/service-map/call-graph-scan.ts';
 import { MemoryBudget } from '../query/budget/memory-budget.ts';
 import { RebuiltWindowCache } from '../query/read-view.ts';
 import { QueryThrottle } from '../query/budget/throttle.ts';
@@ -22,7 +21,6 @@ export class ReadResources {
   readonly memoryBudget: MemoryBudget;
   /** For the log records that long queries have loaded. The search semaphore bounds those of other queries. */
   readonly recordBudget = new MemoryBudget(2 * limits.joinedRecordBytesMax);
-  readonly callGraphScanner = new CallGraphScanner();
   /** Returns the caches, which are discarded after each deletion. */
   readonly getCaches: () => {
     readonly rebuiltWindows: RebuiltWindowCache;

@@ -24,9 +24,9 @@ import type { Executor } from '../../platform/executor.ts';
 import type { Entry, Term } from '../../raft/types.ts';
 import type { LogConsumer } from '../../replication/replica/log-consumer.ts';
 import { computeSpanKey, type StoredSpan, visitBlockSpans } from '../../query/spans/block-spans.ts';
-import { formatAddressNodeName } from '../../query/service-map/service-map-builder.ts';
+import { formatAddressName } from '../../query/service-map/map-nodes.ts';
 import { spanKinds, statuses } from '../../query/language/keywords.ts';
-import { readSystemName, systemKeys } from '../../query/service-map/call-graph.ts';
+import { readSpanPeer } from '../../otlp/span-peer.ts';
 import { decodeUtf8Range } from '../../query/filter/string-predicates.ts';
 import { BlockReader } from '../../store/blocks/block-reader.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
@@ -201,7 +201,7 @@ export class ServiceGraph implements LogConsumer {
   }
 
   #addSpan({ bytes, fields }: StoredSpan, { tenant, service }: SpanSource): void {
-    const { kind, statusCode, attributes, traceIdOffset, spanIdOffset, parentSpanIdOffset } = fields;
+    const { kind, statusCode, traceIdOffset, spanIdOffset, parentSpanIdOffset } = fields;
     const durationMs = fields.durationNs / nsPerMsNumber;
     const side = { tenant, service, durationMs, hasFailed: statusCode === statusCodes.error };
     const addressBytes = kind === spanKind.client ? readPeerAddress(bytes, fields) : new Uint8Array(0);
@@ -217,7 +217,8 @@ export class ServiceGraph implements LogConsumer {
     const isOverflowFull =
       isFull && !this.#spanDurations.canAdd([service, 'other', ...labels], 2 * limits.serviceGraphSeriesMax);
     this.#spanDurations.add(durationMs, isOverflowFull ? 'other' : service, isFull ? 'other' : operation, ...labels);
-    const database = kind === spanKind.client ? readSystemName(bytes, attributes, systemKeys.database) : null;
+    const peer = readSpanPeer(bytes, fields);
+    const database = peer?.kind === 'database' ? peer.system : null;
     if (database !== null) this.#recordEdge(side, { ...side, service: database }, 'database');
     const key = toTenantSpanKey(tenant, computeSpanKey(bytes, traceIdOffset, spanIdOffset));
     const address = decodeUtf8Range(addressBytes, 0, addressBytes.length);
@@ -259,7 +260,7 @@ export class ServiceGraph implements LogConsumer {
       if (caller.state !== 'open') continue;
       caller.state = 'counted';
       const service = this.#serviceByAddress.get(toAddressKey(caller)) ?? null;
-      const name = service ?? formatAddressNodeName(caller.service, caller.address);
+      const name = service ?? formatAddressName(caller.service, caller.address);
       this.#recordEdge(caller, { ...caller, service: name }, service === null ? 'virtual_node' : '');
     }
   }

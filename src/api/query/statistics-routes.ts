@@ -3,6 +3,7 @@
  */
 import type { FastifyInstance } from 'fastify';
 import { mergeDurations, summarizeDurations } from '../../common/duration-histogram.ts';
+import { badRequest } from '../../common/errors.ts';
 import { formatGapFields } from '../../common/gap-encoding.ts';
 import {
   addressGrouping,
@@ -14,6 +15,7 @@ import {
   type CallSeries,
   createSingleServiceGrouping,
 } from '../../query/statistics/call-rates.ts';
+import { buildServiceMap } from '../../query/service-map/service-map-builder.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import type { AggregationResult } from '../../service/views/consistency.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
@@ -86,11 +88,14 @@ export async function statisticsRoutes(
     const time = toRangeMs(resolveRange(query, nowMs));
     return statistics.suggestConditions(query.consistency, time, query.text ?? '', query.limit);
   });
-  serveStatistics(routes.getServiceMap, (statistics, { query, nowMs }) => {
+  serveStatistics(routes.getServiceMap, async (statistics, { query, nowMs }) => {
     if (!query.addresses)
-      return statistics.findUnaddressedCalls(query.consistency, resolveAggregationRange(query, nowMs));
+      throw badRequest('addresses=false is no longer supported: remove it, or upgrade the gateway that sent it');
+    const time = resolveAggregationRange(query, nowMs);
     const neighborhood = { at: query.at, hops: query.hops };
-    return statistics.readServiceMap(query.consistency, resolveAggregationRange(query, nowMs), neighborhood);
+    if (!query.rows) return statistics.readServiceMap(query.consistency, time, neighborhood);
+    const { result: callRows, ...freshness } = await statistics.readCallRows(query.consistency, time);
+    return { result: { ...buildServiceMap(callRows, neighborhood), callRows }, ...freshness };
   });
 
   serve(routes.groupSpans, async ({ query, nowMs, principal }, reply) => {

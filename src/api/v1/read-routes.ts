@@ -429,10 +429,8 @@ export const readRoutes = {
     query: {
       at: stringField('Return only the neighborhood of the node with this name.'),
       hops: positiveIntegerField(1, maxHops, 'The radius of the neighborhood of `at`, in calls.'),
-      addresses: strictBooleanField(
-        true,
-        'If false, return only the calls whose callers record no address, and ignore `at` and `hops`. Gateways use this.',
-      ),
+      addresses: strictBooleanField(true, 'Must be true.'),
+      rows: booleanField('Also return `callRows`, in an internal format. Gateways use it to merge their cells.'),
       ...aggregationRange,
       timeout: queryTimeout,
     },

@@ -12,24 +12,13 @@ import {
 import { type ConditionList, mergeConditions } from '../../query/statistics/suggestions.ts';
 import { histogramAggregation, type HistogramResult } from '../../query/statistics/span-histogram.ts';
 import { baselineAggregation, type BaselinesResult } from '../../query/statistics/baselines.ts';
-import {
-  CallGraphSum,
-  mergeCallGraphs,
-  estimateColocationProbability,
-} from '../../query/service-map/call-graph-merge.ts';
-import { CallGraphBuilder, type SampledCallGraph } from '../../query/service-map/call-graph.ts';
-import { addToCount, sumCounts } from '../../query/counts.ts';
+import { sumCounts } from '../../query/counts.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import { spanKinds } from '../../query/language/keywords.ts';
-import {
-  createSingleStep,
-  createStepsWithin,
-  type TimeSteps,
-  createDefaultSteps,
-} from '../../query/time/time-steps.ts';
-import { type TimeRangeMs, type TimeRangeNs, toTimeRangeNs } from '../../query/time/time-range.ts';
+import { createSingleStep, createStepsWithin, type TimeSteps } from '../../query/time/time-steps.ts';
+import { type TimeRangeMs, toTimeRangeNs } from '../../query/time/time-range.ts';
 import type { Consistency, AggregationResult } from '../../service/views/consistency.ts';
-import { readServiceMap } from '../../service/service-map.ts';
+import { toServiceMap } from '../../service/service-map.ts';
 import type { TraceReadApi } from '../../service/trace-store.ts';
 import {
   CellFanOut,
@@ -45,13 +34,9 @@ import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../query/lang
 import { everySpan, type TraceCondition } from '../../query/language/query.ts';
 import { toRecordCondition } from '../../query/language/record-condition.ts';
 import { relaxRecordTests } from './duplicate-spans.ts';
-import { findSplitCalls } from './split-calls.ts';
+import { readFederatedCallRows } from './federated-calls.ts';
 import { withSplitRecordGaps } from './unjoined-traces.ts';
 import { computeTraceHistogram } from '../../service/trace-statistics.ts';
-
-/** Up to these sizes, the service map is built from complete traces, so it includes the calls that cross cells. */
-const maxExactMapSpans = 5_000;
-const maxExactMapTraces = 500;
 
 /** A cell of release 1.2.0 ignores this, and computes the durations too. */
 const namesOnlyParameter = { namesOnly: 'true' } as const;
@@ -67,7 +52,7 @@ export function createFederatedStatistics(options: MeasureOptions, searches: Fed
       result: await fetchResult(fanOut),
       ...fanOut.rangeFreshness,
     }));
-  const statistics: NodeStatistics = {
+  return {
     computeCallRates: (consistency, steps, grouping) =>
       runAggregation(consistency, (fanOut) => fetchRates(fanOut, steps, grouping)),
     listSeries: (consistency, steps, grouping) =>
@@ -118,26 +103,14 @@ export function createFederatedStatistics(options: MeasureOptions, searches: Fed
         ),
       ),
     tabulateSpans: (consistency, query) => tabulateCells(options, searches, consistency, query),
-    findUnaddressedCalls: (consistency, time) =>
-      runAggregation(consistency, (fanOut) => fetchCallGraph(fanOut, consistency, time)),
-    readServiceMap: (consistency, time, focus) =>
-      readServiceMap(
-        {
-          statistics,
-          completeDependencies: (dependencies, steps) =>
-            findSplitCalls(dependencies, { steps, consistency, nowMs: options.clock.nowMs() }, searches),
-        },
-        consistency,
-        time,
-        focus,
-      ),
+    readServiceMap: (consistency, time, neighborhood) =>
+      toServiceMap(readFederatedCallRows(options, consistency, time), neighborhood),
+    readCallRows: (consistency, time) => readFederatedCallRows(options, consistency, time),
     computeHistogram: (consistency, steps, query) =>
       hasOnlySpanConditions(query)
         ? countSpansByStep(consistency, steps, query)
         : computeTraceHistogram(searches, consistency, steps, query),
   };
-
-  return statistics;
 
   /** If log records in other cells can change which spans match, the bounds allow for any outcome of their tests. */
   async function countSpansByStep(
@@ -159,46 +132,6 @@ export function createFederatedStatistics(options: MeasureOptions, searches: Fed
     });
     return { ...count, result: { ...count.result, counted: { atLeast: 0, atMost } } };
   }
-
-  /** Computes exact calls from complete traces if there are few spans, and otherwise an estimate. */
-  async function fetchCallGraph(
-    fanOut: CellFanOut,
-    consistency: Consistency | null,
-    time: TimeRangeNs,
-  ): Promise<SampledCallGraph> {
-    const range = formatRangeParameters(time);
-    const responses = await fanOut.fetchJson<SampledCallGraph>('/api/v1/map', {
-      ...range,
-      addresses: 'false',
-      ...closedRangeParameter,
-    });
-    const { firstMs } = mergeCallGraphs(responses, 1);
-    if (responses.length > 1 && countSpans(responses) <= maxExactMapSpans) {
-      const builder = new CallGraphBuilder(time);
-      const toKey = (service: string, address: string): string => JSON.stringify([service, address]);
-      const addresses = new Set(
-        responses.flatMap(({ backends = [] }) => backends.map(({ caller, address }) => toKey(caller, address))),
-      );
-      const { isComplete } = await searches.sample(consistency, time, maxExactMapTraces, (spans) =>
-        builder.addTrace(spans, ({ service, address }) => addresses.has(toKey(service, address))),
-      );
-      const sum = new CallGraphSum();
-      await options.executor.run(sum.add(builder.result()));
-      const graph = sum.result();
-      // Spans can arrive long after they started, in which case the sample covers different traces than the cells
-      // counted.
-      if (isComplete && 2 * graph.sample.spans >= countSpans(responses)) return { ...graph, firstMs };
-    }
-    const steps = createDefaultSteps(time);
-    const rates = await fetchForSteps<CallRatesResult>(fanOut, '/api/v1/services', steps);
-    const spanCountsByCell = rates.map(({ series }) =>
-      Array.from({ length: steps.count }, (_, step) => sumCounts(series.map(({ calls }) => calls[step] ?? 0))),
-    );
-    const callsByService = new Map<string, number>();
-    for (const { name, calls } of rates.flatMap(({ series }) => series))
-      addToCount(callsByService, name, sumCounts(calls));
-    return mergeCallGraphs(responses, estimateColocationProbability(spanCountsByCell), callsByService);
-  }
 }
 
 async function fetchHistogram(fanOut: CellFanOut, steps: TimeSteps, query: TraceCondition): Promise<HistogramResult> {
@@ -207,9 +140,6 @@ async function fetchHistogram(fanOut: CellFanOut, steps: TimeSteps, query: Trace
   if (results.length === 0) throw createBugError('the gateway has no cells');
   return histogramAggregation.merge(results, steps);
 }
-
-const countSpans = (responses: readonly SampledCallGraph[]): number =>
-  sumCounts(responses.map(({ sample }) => sample.of));
 
 /** `hints` are parameters that only make the request cheaper. */
 async function fetchRates(

@@ -8,7 +8,8 @@ import { type Fingerprint, FingerprintTable } from '../../store/blocks/fingerpri
 import { traceColumn } from '../../store/segments/columns.ts';
 import { defineScanTask } from '../tasks/scan-session.ts';
 import type { TimeRangeNs } from '../time/time-range.ts';
-import { CallGraphBuilder, type JoinedCalls } from './call-graph.ts';
+import { CallGraphBuilder } from './call-graph.ts';
+import type { CallRows } from './call-rows.ts';
 
 // These three limits bound the memory of a scan.
 const maxTraces = 2_000_000;
@@ -19,7 +20,7 @@ const minSpansPerJoin = 16_384;
 const abandoned = { kind: 'abandoned' } as const;
 
 /** Counts the spans that start in the given range. */
-export const callGraphTask = defineScanTask<TimeRangeNs, JoinedCalls>('call-graph', function* (session, input, host) {
+export const callGraphTask = defineScanTask<TimeRangeNs, CallRows>('call-graph', function* (session, input, host) {
   const { segments, params: time } = input;
   const traces = new FingerprintTable();
   // A fingerprint collision is harmless: it only delays a trace's join until the other trace's last segment.

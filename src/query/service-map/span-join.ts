@@ -1,6 +1,8 @@
 /**
- * A hash join of spans with their parents, which also finds the service that handled each call. Spans wait in typed
+ * A hash join of spans with their parents, which also finds the services that answered each call. Spans wait in typed
  * arrays until their trace is complete, so the join does not depend on how they were stored. Resent spans are dropped.
+ *
+ * Only the spans of one tenant are joined. call-labels.ts defines the terms *call span*, *entry span* and *callee*.
  *
  * Some clients use one span ID for both sides of a call. The callee's span is then the child of the caller's.
  */
@@ -11,25 +13,30 @@ import { Arena } from '../../store/packs/arena.ts';
 export interface JoinRole {
   /** The position of the role in the join's list. */
   readonly id: number;
+  readonly tenant: string;
   readonly service: string;
   /** Whether the spans are server or consumer spans. */
   readonly isCallee: boolean;
+  /** A `call` is a call span without a peer. A `sender` produces messages, and a `receiver` takes them from a queue. */
+  readonly part: 'addressed-call' | 'call' | 'sender' | 'receiver' | 'other';
 }
 
-/**
- * `caller` is the role of the span's parent, and `callee` that of the nearest descendant that handled the call. An
- * orphan has a parent that the join did not find.
- */
-export type JoinVisitor<Role> = (
-  role: Role,
-  durationNs: number,
-  caller: Role | null,
-  callee: Role | null,
-  isOrphan: boolean,
-) => void;
+/** What the join has found for a span. */
+export interface JoinedLinks<Role> {
+  readonly parent: Role | null;
+  /** Whether the span has a parent that the join did not find. */
+  readonly isOrphan: boolean;
+  /** Whether the span answers a call span, which is then in the service of its parent. */
+  readonly isAnswer: boolean;
+  /** In ascending order. Within one `SpanJoin`, equal lists are identical. */
+  readonly callees: readonly string[];
+}
 
-// The words of a row. A key is a span ID combined with a 64-bit hash of the trace ID. A root has its own key as its
-// parent.
+/** `links` is valid only during the call. `row` is the position of the span among those that were waiting. */
+export type JoinVisitor<Role> = (role: Role, durationNs: number, links: JoinedLinks<Role>, row: number) => void;
+
+// The words of a row. A key is a span ID combined with a 64-bit hash of the trace ID and the tenant. A root has its
+// own key as its parent.
 const keyWord = 0;
 const parentKeyWord = 2;
 const roleWord = 4;
@@ -51,6 +58,10 @@ export class SpanJoin<Role extends JoinRole> {
   readonly #roles: readonly Role[];
   /** Allocating new tables for each join would cause full garbage collections. */
   readonly #arena = new Arena();
+  readonly #calleeSets = new CalleeSets();
+  readonly #tenantNumbers = new Map<string, number>();
+  /** Per role: the value that its tenant adds to a key. */
+  readonly #tenantHashes: number[] = [];
   #words = new Int32Array(0);
   #durationsNs = new Float64Array(0);
   #traceHashHigh = 0;
@@ -93,6 +104,11 @@ export class SpanJoin<Role extends JoinRole> {
   /** `startLow` is the low word of the start time. A span that is not counted serves only as a caller or callee. */
   setDetails(role: Role, startLow: number, durationNs: number, isCounted: boolean): void {
     const start = wordsPerRow * (this.size - 1);
+    const tenantHash = (this.#tenantHashes[role.id] ??= mix32(
+      this.#tenantNumbers.getOrInsert(role.tenant, this.#tenantNumbers.size),
+    ));
+    this.#words[start + keyWord] = (this.#words[start + keyWord] as number) ^ tenantHash;
+    this.#words[start + parentKeyWord] = (this.#words[start + parentKeyWord] as number) ^ tenantHash;
     this.#words[start + roleWord] = role.id;
     this.#words[start + startTimeWord] = startLow;
     this.#words[start + isCountedWord] = isCounted ? 1 : 0;
@@ -111,10 +127,10 @@ export class SpanJoin<Role extends JoinRole> {
   *join(segment: number, visit: JoinVisitor<Role>): Generator<void, void, void> {
     const [words, durationsNs] = [this.#words, this.#durationsNs];
     const isComplete = (row: number): boolean => (words[wordsPerRow * row + lastSegmentWord] as number) <= segment;
-    const links = new SpanLinks(words, durationsNs.subarray(0, this.size), this.#roles, this.#arena);
+    const links = new SpanLinks(words, durationsNs.subarray(0, this.size), this.#roles, this.#arena, this.#calleeSets);
     yield* this.#visitRows((row) => (isComplete(row) ? links.insert(row) : links.skip(row)));
     yield* this.#visitRows((row) => links.findParent(row));
-    yield* this.#visitRows((row) => links.propagateCallee(row));
+    yield* this.#visitRows((row) => links.answerCalls(row));
     yield* this.#visitRows((row) => links.visit(row, visit));
     let size = 0;
     yield* this.#visitRows((row) => {
@@ -135,6 +151,24 @@ export class SpanJoin<Role extends JoinRole> {
   }
 }
 
+/** Numbers sets of services. Number 0 is the empty set. */
+class CalleeSets {
+  readonly lists: (readonly string[])[] = [[]];
+  readonly #numbers = new Map<string, number>();
+  /** Per set: the result of adding each service to it. */
+  readonly #unions: Map<string, number>[] = [];
+
+  add(set: number, service: string): number {
+    const unions = (this.#unions[set] ??= new Map());
+    let union = unions.get(service);
+    if (union !== undefined) return union;
+    const list = [...new Set(this.lists[set]).add(service)].toSorted();
+    union = this.#numbers.getOrInsertComputed(JSON.stringify(list), () => this.lists.push(list) - 1);
+    unions.set(service, union);
+    return union;
+  }
+}
+
 /** The state of one join. Each of its phases must finish for all rows before the next one starts. */
 class SpanLinks<Role extends JoinRole> {
   readonly #words: Int32Array;
@@ -148,11 +182,20 @@ class SpanLinks<Role extends JoinRole> {
   /** The spans that are not in `#slots` because a different span has the same key and `isCallee` value. */
   readonly #collidingSpans = new Set<string>();
   readonly #parents: Int32Array;
+  readonly #calleeSets: CalleeSets;
+  /** Per row: the number of its set of callees. */
   readonly #callees: Int32Array;
-  /** Per row: how many levels below it its callee is, or 0 if it has none. */
-  readonly #calleeDepths: Uint8Array;
+  /** Per row: 1 if it answers a call span. */
+  readonly #answerFlags: Uint8Array;
+  readonly #links = { parent: null as Role | null, isOrphan: false, isAnswer: false, callees: [] as readonly string[] };
 
-  constructor(words: Int32Array, durationsNs: Float64Array, roles: readonly Role[], arena: Arena) {
+  constructor(
+    words: Int32Array,
+    durationsNs: Float64Array,
+    roles: readonly Role[],
+    arena: Arena,
+    calleeSets: CalleeSets,
+  ) {
     const rowCount = durationsNs.length;
     const allocateWords = (length: number): Int32Array => {
       const { buffer, byteOffset } = arena.allocate(4 * length);
@@ -164,8 +207,9 @@ class SpanLinks<Role extends JoinRole> {
     this.#roles = roles;
     this.#slots = allocateWords(2 ** (33 - Math.clz32(rowCount))).fill(0);
     this.#parents = allocateWords(rowCount).fill(noRow);
-    this.#callees = allocateWords(rowCount);
-    this.#calleeDepths = arena.allocate(rowCount).fill(0);
+    this.#calleeSets = calleeSets;
+    this.#callees = allocateWords(rowCount).fill(0);
+    this.#answerFlags = arena.allocate(rowCount).fill(0);
   }
 
   skip(row: number): void {
@@ -226,26 +270,27 @@ class SpanLinks<Role extends JoinRole> {
   }
 
   /**
-   * If the span handles a call, records it as the callee of its ancestors in the calling service. The nearest callee
-   * wins, and then the first service by name.
+   * An entry span answers its parent, and its other ancestors in the calling service if they have a peer: a client
+   * library can wrap the span that carries the context. A message is not a call, so a queue ends the search.
    */
-  propagateCallee(row: number): void {
-    if (!this.#startsService(row)) return;
-    const { service } = this.#getRole(row);
+  answerCalls(row: number): void {
+    const { service, part } = this.#getRole(row);
+    if (part === 'receiver' || !this.#isEntry(row)) return;
     for (let child = row, depth = 1; depth <= maxCalleeDepth; depth += 1) {
       const ancestor = this.#parents[child] as number;
       if (ancestor < 0) return;
-      const knownDepth = this.#calleeDepths[ancestor] as number;
-      if (knownDepth !== 0 && knownDepth < depth) return;
-      if (knownDepth === depth && this.#getRole(this.#callees[ancestor] as number).service <= service) return;
-      this.#calleeDepths[ancestor] = depth;
-      this.#callees[ancestor] = row;
-      if (this.#startsService(ancestor)) return;
+      const ancestorPart = this.#getRole(ancestor).part;
+      if (ancestorPart === 'sender' || ancestorPart === 'receiver') return;
+      if (ancestorPart === 'addressed-call' || (ancestorPart === 'call' && depth === 1)) {
+        this.#callees[ancestor] = this.#calleeSets.add(this.#callees[ancestor] as number, service);
+        this.#answerFlags[row] = 1;
+      }
+      if (this.#isEntry(ancestor)) return;
       child = ancestor;
     }
   }
 
-  #startsService(row: number): boolean {
+  #isEntry(row: number): boolean {
     const parent = this.#parents[row] as number;
     if (parent < 0) return false;
     const { isCallee, service } = this.#getRole(row);
@@ -255,13 +300,12 @@ class SpanLinks<Role extends JoinRole> {
   visit(row: number, visit: JoinVisitor<Role>): void {
     const parent = this.#parents[row] as number;
     if (parent === skippedRow || this.#words[wordsPerRow * row + isCountedWord] === 0) return;
-    visit(
-      this.#getRole(row),
-      this.#durationsNs[row] as number,
-      parent === noRow ? null : this.#getRole(parent),
-      this.#calleeDepths[row] === 0 ? null : this.#getRole(this.#callees[row] as number),
-      parent === noRow && !this.#hasKey(row, wordsPerRow * row + parentKeyWord),
-    );
+    const links = this.#links;
+    links.parent = parent === noRow ? null : this.#getRole(parent);
+    links.isOrphan = parent === noRow && !this.#hasKey(row, wordsPerRow * row + parentKeyWord);
+    links.isAnswer = this.#answerFlags[row] === 1;
+    links.callees = this.#calleeSets.lists[this.#callees[row] as number] as readonly string[];
+    visit(this.#getRole(row), this.#durationsNs[row] as number, links, row);
   }
 
   #getRole(row: number): Role {

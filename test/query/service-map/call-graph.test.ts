@@ -11,5 +11,5 @@ test('the placeholder for the log records of a missing span is not counted, and 
   const scope = { resourceBytes: new Uint8Array(0), scopeBytes: recordScopeMarker };
   const builder = new CallGraphBuilder(allTime);
   runSync(builder.addTrace([{ scope, bytes, start: 0, end: bytes.length }]));
-  expect(builder.result().roles).toEqual([]);
+  expect(builder.result().rows).toEqual([]);
 });

@@ -9,16 +9,7 @@ import type { QueryControl } from '../../../src/service/views/long-query.ts';
 import { measureSpans } from '../../../src/service/measure-spans.ts';
 import type { NodeReadApi } from '../../../src/service/trace-store.ts';
 import { EngineCluster, type NodeSettings, packingNode } from './engine-cluster.ts';
-import {
-  allSpans,
-  createResource,
-  createSpan,
-  lastHour,
-  listNumbers,
-  minuteSteps,
-  toSpanId,
-  toTraceId,
-} from './plain-spans.ts';
+import { allSpans, createSpan, lastHour, listNumbers, minuteSteps, toTraceId } from './plain-spans.ts';
 
 const control: QueryControl = { timeoutMs: 3_600_000 };
 
@@ -187,33 +178,4 @@ test('tenants take turns, a quick query does not wait, and canceled queries stop
   const jobsWhenCanceled = { ...jobs };
   await cluster.runFor(3_000);
   expect(jobs).toEqual(jobsWhenCanceled);
-});
-
-test('a map with too many spans for one scan reads all of them, in parts', async () => {
-  const { cluster, node, reads } = await launch();
-  for (const minute of listNumbers(60)) {
-    const parent = createSpan(100 + minute, {}, minute);
-    const child = {
-      ...parent,
-      spanId: toSpanId(0),
-      parentSpanId: toSpanId(100 + minute),
-      resource: createResource('bank'),
-    };
-    await cluster.send(node, [parent, child]);
-  }
-  const { exactMapSpansMax } = limits;
-  Object.assign(limits, { exactMapSpansMax: 100 });
-  onTestFinished(() => void Object.assign(limits, { exactMapSpansMax }));
-  const scan = () =>
-    cluster.scheduler.complete(
-      reads.runLong(control, ({ statistics }) => statistics.findUnaddressedCalls(null, lastHour)),
-    );
-  const { result } = await scan();
-  expect(result).toMatchObject({ sample: { spans: 132, of: 132 }, edges: [{ to: 'bank', calls: 60 }] });
-  expect(result.edges[0]?.about).toBeUndefined();
-  // The two spans of this call are in different parts.
-  const child = { ...createSpan(200, {}, 59), spanId: toSpanId(0), parentSpanId: toSpanId(200) };
-  await cluster.send(node, [createSpan(200, {}, 0)]);
-  await cluster.send(node, [{ ...child, resource: createResource('bank') }]);
-  expect((await scan()).result.edges).toMatchObject([{ to: 'bank', calls: 60, about: true }]);
 });

@@ -203,7 +203,7 @@ const mapNode = schemaFor<MapNode>()(
     name: [string, 'The name of the service, or the address.'],
     kind: [
       z.enum(['service', 'database', 'messaging', 'outside']),
-      '`outside` is an address that sends no spans, or that several services share.',
+      '`outside` is an address whose calls no span answered, and that is not known to belong to one service.',
     ],
     system: [string.optional(), 'The database or messaging system, such as `postgresql`.'],
     otherCalls: [number.optional(), 'The number of calls that the service served for callers that send no spans.'],
@@ -222,7 +222,10 @@ const mapEdge = schemaFor<MapEdge>()(
   object({
     from: [string, 'The calling node.'],
     to: [string, 'The called node.'],
-    query: [string.optional(), 'A query for exactly these calls. Absent if the caller records no address.'],
+    query: [
+      string.optional(),
+      'A query for exactly these calls. With ` error` appended, it selects the failed ones. Absent if it would be too long.',
+    ],
     ...callMetrics,
   }),
 );
@@ -230,28 +233,13 @@ const mapEdge = schemaFor<MapEdge>()(
 export const serviceMap = object({
   nodes: [z.array(mapNode), 'Services, databases, message brokers and external addresses.'],
   edges: [z.array(mapEdge), 'The calls between the nodes.'],
-  backends: [
-    z
-      .array(
-        object({
-          caller: [string, 'The calling service.'],
-          kind: [string, 'The kind of its spans.'],
-          address: [string, 'The address that it called.'],
-          service: [string.nullable(), 'The service that handled the calls. Null if it is unknown.'],
-          database: [string.nullable(), 'The database system that the caller recorded.'],
-          broker: [string.nullable(), 'The messaging system that the caller recorded.'],
-          ...callMetrics,
-        }),
-      )
-      .optional(),
-    'The calls to addresses, by the service that handled them. Present only with `addresses=false`.',
-  ],
+  callRows: [z.record(z.string(), z.unknown()).optional(), 'Present only with `rows=true`. The format is internal.'],
   sample: [
     object({
-      spans: [number, 'The number of spans that were read.'],
-      of: [number, 'The approximate number of spans in the time range.'],
+      spans: [number, 'The number of spans in the time range.'],
+      of: [number, 'The same number, because the map counts every span.'],
     }),
-    'The spans from which calls without an address were found. Both numbers are equal if all spans were read.',
+    'The spans from which the map was built.',
   ],
   firstMs: [number.nullable(), 'When the first of these spans was stored, in milliseconds since the Unix epoch.'],
   summarisedFrom: [summarisedFrom[0].optional(), summarisedFrom[1]],
