@@ -562,9 +562,12 @@ export async function checkPartitions(trial: Trial): Promise<void> {
     const hasKey = listSpanAttributes(span).some((attribute) => attribute.key === groupKey);
     return (hasKey ? listKeyValues(span, groupKey) : [null]).map((value) => JSON.stringify([span.name ?? '', value]));
   });
+  // Ties are in the order of the values: a prefix comes first, and a missing value last.
+  const toSortKey = (id: string): string =>
+    (JSON.parse(id) as (string | null)[]).map((value) => value ?? '\uffff').join('\0');
   const top = groups
     .map(([id, spans]) => ({ id, spans, value: Number(measure(spans)[sortPosition]) }))
-    .toSorted((a, b) => b.value - a.value || (a.id < b.id ? -1 : 1))
+    .toSorted((a, b) => b.value - a.value || (toSortKey(a.id) < toSortKey(b.id) ? -1 : 1))
     .slice(0, 2);
   const others = matches.filter((span) => top.every(({ spans }) => !spans.includes(span)));
   expect(result, label).toMatchObject({
