@@ -21,13 +21,15 @@ export interface SpanPeer {
 
 export const isQueue = (kind: PeerKind | undefined): boolean => kind === 'to-queue' || kind === 'from-queue';
 
+export const removePort = (address: string): string => address.replace(/(?<=.):\d+$/, '');
+
 /** Matches the names of the peers of kind `ip`. It is also valid in a query. */
 export const ipPeerPattern = /^(\[|[\d.]+(:\d+)?$)/;
 
 // Each list has the current name before the deprecated ones.
 const databaseSystemKeys = ['db.system.name', 'db.system'];
 const messagingSystemKeys = ['messaging.system.name', 'messaging.system'];
-const queueKeys = ['messaging.destination.name', 'messaging.destination'];
+export const queueKeys = ['messaging.destination.name', 'messaging.destination'];
 const operationKeys = ['messaging.operation.type', 'messaging.operation', 'messaging.operation.name'];
 const temporaryKeys = [
   'messaging.destination.temporary',

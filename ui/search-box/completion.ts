@@ -44,6 +44,7 @@ export const suggestionsByKind: Readonly<Record<string, Suggestion | null>> = {
   last: { text: 'last:1h', description: 'Time range' },
   'span-kind': { text: 'kind:', description: 'Span kind' },
   to: { text: 'to:', description: 'Destination address' },
+  peer: { text: 'to_host:', description: 'Called host and port' },
   version: { text: 'version:', description: 'Service version' },
   text: { text: 'text:', description: 'Full-text search' },
   said: { text: 'said:', description: 'Agent message text (by role: said.user:)' },

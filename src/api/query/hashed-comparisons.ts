@@ -6,6 +6,7 @@ import { badRequest } from '../../common/errors.ts';
 import { primaryAddressKeys } from '../../otlp/address-keys.ts';
 import { AttributeNames } from '../../otlp/attribute-names.ts';
 import type { RedactionRules } from '../../otlp/redaction/redaction-rules.ts';
+import { queueKeys, removePort } from '../../otlp/span-peer.ts';
 import type { SpanCondition } from '../../query/language/query.ts';
 import type { Expression, Stage, TraceqlQuery } from '../../query/traceql/ast.ts';
 import { getAttributeKeys, isHashLike, type ValueCondition } from '../../service/deletion/redacted-values.ts';
@@ -35,6 +36,10 @@ export function rejectHashedComparisons(
 export function listComparedKeys(condition: ValueCondition): readonly string[] {
   // URLs are often redacted, and most calls have an address without them.
   if (condition.kind === 'to') return primaryAddressKeys;
+  if (condition.kind === 'peer')
+    return condition.keyword.endsWith('queue')
+      ? queueKeys
+      : primaryAddressKeys.filter((key) => !queueKeys.includes(key));
   return condition.kind === 'status-message' ? ['otel.status_description'] : (getAttributeKeys(condition) ?? []);
 }
 
@@ -45,7 +50,9 @@ export function needsPlainValue({ kind, test }: Exclude<ValueCondition, { kind: 
       return false;
     case 'equals':
       // A field is empty if its attribute is absent.
-      return !isHashLike(test.text) && (kind === 'attribute' || test.text !== '');
+      return (
+        !isHashLike(kind === 'peer' ? removePort(test.text) : test.text) && (kind === 'attribute' || test.text !== '')
+      );
     case 'prefix':
       return test.text !== '';
     case 'pattern':

@@ -113,7 +113,7 @@ export const identifierNames: readonly string[] = [
   ...['error.type', 'exception.type'],
   ...['http.request.method', 'http.method', 'http.route'],
   ...['rpc.system', 'rpc.system.name', 'rpc.method', 'rpc.status_code', 'rpc.response.status_code'],
-  ...['db.system', 'db.system.name', 'messaging.system'],
+  ...['db.system', 'db.system.name', 'messaging.system', 'messaging.system.name'],
   // Zipkin has no fields for the scope and status, so it sends them as tags.
   ...['otel.scope.name', 'otel.scope.version', 'otel.library.name', 'otel.library.version', 'otel.status_code'],
 ];

@@ -20,11 +20,12 @@ import {
   type SpanFields,
   statusTag,
 } from '../../otlp/span-fields.ts';
+import { peerKeys, readSpanPeer } from '../../otlp/span-peer.ts';
 import { readSpanStatusMessage } from '../../otlp/status-message.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { addressProjection, primaryAddressProjection, type SpanProjection } from '../../store/segments/class-column.ts';
 import { formatAttributeTest, formatQueryDuration, formatStringTest } from '../language/format-value.ts';
-import { primaryAddressKeyword, spanKinds, statuses } from '../language/keywords.ts';
+import { peerKeywords, primaryAddressKeyword, spanKinds, statuses } from '../language/keywords.ts';
 import { compilePattern } from '../language/pattern.ts';
 import type { LeafCondition, StringTest, ValueTest } from '../language/query.ts';
 import { AttributeMatcher } from './attribute-matcher.ts';
@@ -166,6 +167,25 @@ export const conditionKinds: {
       });
     },
     projection: isPrimary ? primaryAddressProjection : addressProjection,
+    cost: 2,
+  }),
+  peer: ({ keyword, test }) => ({
+    format: () => `${keyword}:${formatStringTest(test)}`,
+    compileForSummary: () => {
+      const withoutPeer = compileNameTest(test)('');
+      return toSummaryPredicate(({ labels }) =>
+        labels === null || canHavePeerAddress(labels.kind) ? maybe : withoutPeer,
+      );
+    },
+    compileForSpan: () => {
+      const predicate = compileStringTest(test);
+      return toScopePredicate((bytes, fields) => {
+        const peer = readSpanPeer(bytes, fields);
+        const name = peer !== null && peerKeywords[peer.kind] === keyword ? Buffer.from(peer.name) : noBytes;
+        return predicate(name, 0, name.length);
+      });
+    },
+    projection: { fieldTags: [kindTag], attributeKeys: peerKeys },
     cost: 2,
   }),
   'span-kind': ({ value }) => ({

@@ -25,6 +25,16 @@ export const labelKeywords: ReadonlyMap<string, LabelKind> = new Map([
 ]);
 export type LabelKind = 'version' | 'to' | 'status-message' | 'tenant' | 'writer';
 
+/** The field that tests each kind of peer (otlp/span-peer.ts). These are fields only when followed by a colon. */
+export const peerKeywords = {
+  host: 'to_host',
+  ip: 'to_host',
+  database: 'to_database',
+  'to-queue': 'to_queue',
+  'from-queue': 'from_queue',
+} as const;
+export type PeerKeyword = (typeof peerKeywords)[keyof typeof peerKeywords];
+
 const normalizeName = (key: string): string => key.toLowerCase().replaceAll(/[._-]/g, '');
 
 /** Other tools' names for the fields, in lowercase and without dots, underscores or hyphens. */

@@ -13,6 +13,7 @@
  *     condition = "error" | "root" | compare duration
  *               | ( "service" | "operation" | "name" ) is ( text | pattern )
  *               | ( "version" | "to" | "tool" | "model" | "agent" | "conversation" ) ":" ( text | pattern )
+ *               | ( "to_host" | "to_database" | "to_queue" | "from_queue" ) ":" ( text | pattern )
  *               | ( "quorate.tenant" | "quorate.writer" | "status_message" ) ":" ( text | pattern )
  *               | ( "trace" | "span_id" | "parent_span_id" ) ":" id
  *               | ( "text" | "said" [ ".user" | ".assistant" | ".tool" ] ) ":" ( value | quoted )

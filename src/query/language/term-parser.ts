@@ -33,6 +33,8 @@ import {
   type LabelKind,
   labelKeywords,
   mayBeNonString,
+  type PeerKeyword,
+  peerKeywords,
   primaryAddressKeyword,
   resolveColumnAlias,
   resolveKeyAlias,
@@ -123,6 +125,8 @@ export class TermParser {
     if (rawTerm.operator === ':') {
       if (key.text === primaryAddressKeyword)
         return toSpanTerm(buildLabelCondition({ kind: 'to', isPrimary: true }, value));
+      const keyword = Object.values(peerKeywords).find((candidate) => candidate === key.text);
+      if (keyword !== undefined) return toSpanTerm(buildLabelCondition({ kind: 'peer', keyword }, value));
       const label = labelKeywords.get(key.text);
       if (label !== undefined) return toSpanTerm(buildLabelCondition({ kind: label }, value));
       if (key.text === 'span_id' || key.text === 'parent_span_id') return toSpanTerm(parseSpanId(key.text, value));
@@ -520,7 +524,10 @@ const formatHttpStatusQuery = (code: string): string =>
 
 /** A lone `*` matches any non-empty value. */
 function buildLabelCondition(
-  label: { readonly kind: LabelKind } | { readonly kind: 'to'; readonly isPrimary: true },
+  label:
+    | { readonly kind: LabelKind }
+    | { readonly kind: 'to'; readonly isPrimary: true }
+    | { readonly kind: 'peer'; readonly keyword: PeerKeyword },
   value: ValueToken,
 ): SpanCondition {
   if (value.kind !== 'any') return { ...label, test: toStringTest(value) };

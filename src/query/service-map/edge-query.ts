@@ -2,8 +2,9 @@
  * Writes the query that selects exactly the spans that an edge counts. It avoids joins where the rows of the time range
  * show that a plain condition selects the same spans. Appending a condition such as `error` narrows the whole query.
  */
-import { ipPeerPattern, type PeerKind } from '../../otlp/span-peer.ts';
+import { ipPeerPattern } from '../../otlp/span-peer.ts';
 import { formatStringTest } from '../language/format-value.ts';
+import { peerKeywords } from '../language/keywords.ts';
 import type { CallLabels, PeerLabel } from './call-labels.ts';
 
 /**
@@ -26,14 +27,6 @@ export interface EdgePart {
 
 /** With more peers than this, a join is easier to read. */
 const maxListedPeers = 4;
-
-const peerKeywords: Readonly<Record<PeerKind, string>> = {
-  host: 'to_host',
-  ip: 'to_host',
-  database: 'to_database',
-  'to-queue': 'to_queue',
-  'from-queue': 'from_queue',
-};
 
 const formatTerm = (keyword: string, text: string): string =>
   `${keyword}:${formatStringTest({ kind: 'equals', text })}`;

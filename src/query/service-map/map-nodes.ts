@@ -1,6 +1,6 @@
 /** Names the nodes of the service map. A service keeps its name, and any other node gets a suffix if that is taken. */
 import type { MapNode } from '../../common/api-types.ts';
-import { isQueue, type PeerKind } from '../../otlp/span-peer.ts';
+import { isQueue, type PeerKind, removePort } from '../../otlp/span-peer.ts';
 import { compareStrings } from '../merge.ts';
 import type { PeerLabel, SpanLabels } from './call-labels.ts';
 import { isLoopback } from './known-peers.ts';
@@ -23,8 +23,6 @@ const kindOrder: readonly MapNode['kind'][] = ['messaging', 'database', 'outside
 
 const toNodeKind = ({ kind }: PeerLabel): MapNode['kind'] =>
   isQueue(kind) ? 'messaging' : kind === 'database' ? 'database' : 'outside';
-
-export const removePort = (address: string): string => address.replace(/(?<=.):\d+$/, '');
 
 export const formatAddressName = (caller: string, address: string): string =>
   isLoopback(address) ? `${address} of ${caller}` : address;

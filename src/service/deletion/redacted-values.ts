@@ -17,6 +17,7 @@ import {
   type RedactionRules,
   hashDigits,
 } from '../../otlp/redaction/redaction-rules.ts';
+import { peerKeys } from '../../otlp/span-peer.ts';
 import type { PatternTest, LeafCondition, SpanCondition, StringTest, ValueTest } from '../../query/language/query.ts';
 import { compilePattern, mayMatchAlphabet } from '../../query/language/pattern.ts';
 import { compileStringTest } from '../../query/filter/string-predicates.ts';
@@ -55,6 +56,8 @@ const hashedFieldFacts = Object.values(tagsByField).flatMap((tags) =>
   tags.map((tag) => toEffectFact('removedPart', tag)),
 );
 
+const isAddressTest = ({ kind }: ValueCondition): boolean => kind === 'to' || kind === 'peer';
+
 const isFullTextTest = (condition: ValueCondition): boolean =>
   condition.kind === 'text' && condition.speaker === undefined;
 
@@ -86,7 +89,7 @@ export function listUnknownSpans(
     { cause: 'hashed', stamp: { facts: listEffectFacts('hashedMap', keys && [...keys, ...listMapKeys(condition)]) } },
   ];
   // No address can be derived from a hashed URL.
-  const hasHash = condition.kind === 'to' ? {} : { spans: withTest(condition, hashFormatTest) };
+  const hasHash = isAddressTest(condition) ? {} : { spans: withTest(condition, hashFormatTest) };
   if (isDecidedByHash(condition)) {
     const unless = hashKey === null ? [] : [toKeyFact(hashKey)];
     unknown.push({ cause: 'foreign-hash', stamp: { facts: listHashFacts(condition), unless }, ...hasHash });
@@ -215,6 +218,8 @@ export function getAttributeKeys(condition: ValueCondition): readonly string[] |
       return ['service.version'];
     case 'to':
       return condition.isPrimary === true ? primaryAddressKeys : addressKeys;
+    case 'peer':
+      return peerKeys;
     case 'operation':
     case 'tenant':
     case 'writer':
@@ -275,7 +280,7 @@ function buildHashTest(literal: string, { isPrefix = false } = {}): PatternTest 
 /** Whether every value that passes the test has the hash of the test's text. */
 function isDecidedByHash(condition: ValueCondition): boolean {
   // An address is derived from one of several attributes, depending on their values.
-  if (condition.kind === 'text' || condition.kind === 'to' || condition.test.kind !== 'equals') return false;
+  if (condition.kind === 'text' || isAddressTest(condition) || condition.test.kind !== 'equals') return false;
   const { test } = condition;
   if (!('isString' in test) || test.isString || parseCanonicalInteger(test.text) !== null) return true;
   // `1.50` also matches the double 1.5. Searching for the hash of that double is not safe, because the string "1.5",
