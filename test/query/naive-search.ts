@@ -214,8 +214,9 @@ export function matchesSpanCondition(span: NaiveSpan, condition: SpanCondition):
       return isRoot(span);
     case 'duration':
       return evaluateComparison(getSpanDurationNs(span), condition.operator, condition.ns);
+    case 'peer':
     case 'predicate':
-      throw new Error('the reference search does not support predicate conditions');
+      throw new Error(`the reference search does not support ${condition.kind} conditions`);
     default:
       return listSpanAttributes(span).some(
         ({ key = '', value = {} }) =>

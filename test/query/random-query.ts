@@ -71,7 +71,7 @@ export function generateSpanCondition(random: SeededRandom, span: NaiveSpan, dep
 
 const leafGenerators: Readonly<
   Record<
-    Exclude<LeafCondition['kind'], 'tenant' | 'tenant-set' | 'redaction' | 'writer'>,
+    Exclude<LeafCondition['kind'], 'tenant' | 'tenant-set' | 'redaction' | 'writer' | 'peer'>,
     (random: SeededRandom, span: NaiveSpan) => LeafCondition
   >
 > = {
