@@ -49,7 +49,7 @@ const idleWindowMs = 1_500;
 const minQuietMs = 10_000;
 const maxIdleCores = 0.06;
 /** A version that lacks one of these metrics has no such backlog. */
-const indexBacklogMetrics = ['quorate_run_index_pending_packs'];
+const indexBacklogMetrics = ['quorate_run_index_pending_packs', 'quorate_edge_tables_pending'];
 
 /** Formats the end of a range for VictoriaTraces, where it is inclusive. */
 export const formatLastNs = (toMs: number): string => new Date(toMs - 1).toISOString().replace('Z', '999999Z');

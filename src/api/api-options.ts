@@ -1,6 +1,7 @@
 /** The dependencies that the servers and route plugins receive. */
 import type { FastifyPluginAsync } from 'fastify';
 import type { Archive } from '../archive/archive.ts';
+import type { EdgeTableBuilder } from '../service/edge-table-builder.ts';
 import type { DeletionService } from '../service/deletion/deletions.ts';
 import type { ClusterAdmin } from '../replication/cluster-admin.ts';
 import type { TeamSettings } from '../common/api-types.ts';
@@ -63,6 +64,7 @@ export interface ServerOptions {
 export interface ApiOptions extends ServerOptions {
   readonly store: TraceService;
   readonly cluster: ClusterAdmin;
+  readonly edgeTables: Pick<EdgeTableBuilder, 'job' | 'pendingCount' | 'readCounts'>;
   readonly archive: Pick<
     Archive,
     | 'status'

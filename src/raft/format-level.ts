@@ -56,6 +56,9 @@ export const minFormatLevelForTenants = 9;
 /** The lowest level at which a node may store rollups whose counts are separate from their durations. */
 export const minFormatLevelForSplitRollups = 17;
 
+/** The lowest level at which a node stores edge tables, which 1.2.0 would not purge. */
+export const minFormatLevelForEdgeTables = 17;
+
 /** The level from which the query of a rule means what it means in a search (query/language/level-16-rules.ts). */
 export const minFormatLevelForRuleAliases = 17;
 

@@ -21,7 +21,7 @@ import { LogMetadataTracker, toStoredMetadata } from '../store/log/log-metadata.
 import type { ExpiryMarkers } from '../store/index/expiry-markers.ts';
 import { selectRollupFormat } from '../store/index/window-rollups.ts';
 import { TraceIndex, type TraceIndexOptions } from '../store/index/trace-index.ts';
-import { openIndexStore } from '../store/index/trace-indexer.ts';
+import { openIndexStore } from '../store/index/index-store.ts';
 import { readStoredHardState } from './stored-state.ts';
 
 export interface ReindexOptions {

@@ -1,6 +1,8 @@
 /** The resources that the reads of all clients share on a node, and that keep reads from starving its other work. */
 import { limits } from '../common/limits.ts';
 import { Semaphore } from '../platform/semaphore.ts';
+import type { EdgeTableCounts } from '../query/service-map/read-call-rows.ts';
+import { EdgeTableCache } from '../query/service-map/window-joiner.ts';
 import { MemoryBudget } from '../query/budget/memory-budget.ts';
 import { RebuiltWindowCache } from '../query/read-view.ts';
 import { QueryThrottle } from '../query/budget/throttle.ts';
@@ -16,6 +18,9 @@ export class ReadResources {
   readonly searchSemaphore: Semaphore;
   /** Limits archive searches separately, because each one runs DuckDB. */
   readonly archiveSearchSemaphore: Semaphore;
+  /** Limits the joins of the service map, each of which holds the spans of a window. */
+  readonly mapJoinSemaphore: Semaphore;
+  readonly edgeTableCounts: EdgeTableCounts = { hour: 0, window: 0, joined: 0 };
   readonly longQueries: LongQueryScheduler;
   readonly throttle: QueryThrottle;
   readonly memoryBudget: MemoryBudget;
@@ -25,6 +30,7 @@ export class ReadResources {
   readonly getCaches: () => {
     readonly rebuiltWindows: RebuiltWindowCache;
     readonly localDuplicates: LocalDuplicateResolver;
+    readonly edgeTables: EdgeTableCache;
   };
 
   constructor(node: RaftNode) {
@@ -43,12 +49,20 @@ export class ReadResources {
       permits: 1,
       timeoutMessage: 'another archive search is running on this node: retry later or try another node',
     });
+    this.mapJoinSemaphore = new Semaphore({
+      clock,
+      permits: limits.searchesAtOnce,
+      timeoutMessage: 'too many service maps are being computed on this node: retry later or try another node',
+    });
     this.longQueries = new LongQueryScheduler(clock);
     this.throttle = new QueryThrottle(platform);
     this.memoryBudget = new MemoryBudget(node.context.limits.queryMemoryBytes);
     this.getCaches = filteredLog.memoizeUntilDeletion(() => ({
       rebuiltWindows: new RebuiltWindowCache(platform),
       localDuplicates: new LocalDuplicateResolver(),
+      edgeTables: new EdgeTableCache(),
     }));
+    // On an idle node, the caches would otherwise keep names from deleted traces until the next read.
+    filteredLog.addPurgeListener(() => void this.getCaches());
   }
 }

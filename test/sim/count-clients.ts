@@ -1,12 +1,13 @@
 /**
  * Simulated clients that send and resend spans across several minutes, and query their counts on any node, from
- * rollups and by scanning (invariants Q6 and Q8 in invariants.ts).
+ * rollups, by scanning and from the service map (invariants Q6, Q8, Q10 and Q11 in invariants.ts).
  */
 import type { CountAccuracy } from '../../src/common/api-types.ts';
 import { serviceGrouping } from '../../src/query/statistics/call-rates.ts';
 import { minuteMs } from '../../src/common/units.ts';
 import { everySpan, matchName, type SpanCondition } from '../../src/query/language/query.ts';
-import { createStepsWithin, type TimeSteps } from '../../src/query/time/time-steps.ts';
+import { addToCount, sumCounts } from '../../src/query/counts.ts';
+import { createSingleStep, createStepsWithin, type TimeSteps } from '../../src/query/time/time-steps.ts';
 import type { Consistency } from '../../src/service/views/consistency.ts';
 import type { NodeReadApi } from '../../src/service/trace-store.ts';
 import { groupSpans } from '../../src/service/span-groups.ts';
@@ -18,9 +19,11 @@ import {
   countedServices,
   type CountedSpans,
   type CountedRange,
+  type QuerySnapshot,
   serviceAttribute,
 } from './counted-spans.ts';
 import { groupByJoin, longCountExtraMs, runInLaterSlice } from './long-counts.ts';
+import { epochMs } from './platform/clock.ts';
 import type { SimRandom } from './platform/random.ts';
 
 export interface CountClientsOptions extends ClientOptions {
@@ -61,7 +64,7 @@ export class CountClients {
   readonly #options: CountClientsOptions;
   /** Exports that got no response, and that clients will resend. */
   readonly #pendingRetries: CountedExport[] = [];
-  readonly counts = { responses: 0, deduplicated: 0, bounded: 0 };
+  readonly counts = { responses: 0, deduplicated: 0, bounded: 0, mapsFromTables: 0 };
   /** Whether some exports look as if another cell may have them too, which leaves their counts with bounds. */
   readonly #flagsExports: boolean;
   readonly #hasLongQueries: boolean;
@@ -85,6 +88,7 @@ export class CountClients {
     if (targets.length === 0) return;
     const target = random.pick(targets);
     if (random.below(3) > 0) await this.#send(client, target);
+    else if (random.below(3) === 0) await this.#checkMap(client, target, pickTimeRange(random));
     else await this.#count(client, target, pickTimeRange(random), random.pick(['rollups', 'scan']));
   }
 
@@ -126,6 +130,71 @@ export class CountClients {
     return true;
   }
 
+  /** A final check, after the purge. Resolves to null if the node rejects a query. */
+  async checkWholeMap(target: ClientTarget): Promise<true | null> {
+    const { random, awaitResponse, reportViolation } = this.#options;
+    for (const time of [allMinutes, pickTimeRange(random)])
+      if ((await this.#checkMap(finalCheckClient, target, time)) === null) return null;
+    const { statistics } = target.store;
+    const steps = createSingleStep(0, 2 * epochMs);
+    const map = await awaitResponse(target, statistics.readCallRows('stale', steps.time));
+    const rates = await awaitResponse(target, statistics.computeCallRates('stale', steps, serviceGrouping));
+    if (map === null || rates === null) return null;
+    const { series, counted, summarisedFrom } = rates.result;
+    if (map.applied !== rates.applied || counted !== 'all' || summarisedFrom !== null) return true;
+    const actual = sumCounts(map.result.rows.map(({ count }) => count));
+    const expected = sumCounts(series.flatMap(({ calls }) => calls));
+    if (actual !== expected || map.result.isTruncated === true)
+      reportViolation(`Q11: the service map of ${target.id} counts ${actual} spans, but its rollups ${expected}`);
+    return true;
+  }
+
+  #takeSnapshots({ id, store }: ClientTarget): Record<'all' | 'applied', QuerySnapshot> {
+    const { spans } = this.#options;
+    const { replica, retention } = store.cluster.status;
+    return {
+      all: spans.takeSnapshot(null),
+      applied: spans.takeSnapshot({ id, applied: replica?.applied ?? 0, base: retention.trimmedTo }),
+    };
+  }
+
+  /** Resolves to null if the node rejects the query. */
+  async #checkMap(client: string, target: ClientTarget, time: CountedRange): Promise<true | null> {
+    const { awaitResponse, apObserver, spans, reportViolation, recordOperation, scheduler } = this.#options;
+    const startMs = scheduler.nowMs;
+    const snapshots = this.#takeSnapshots(target);
+    const { statistics, edgeTables } = target.store;
+    const tableCount = edgeTables.readCounts.window;
+    const consistency = apObserver === null ? 'linearizable' : null;
+    const response = await awaitResponse(target, statistics.readCallRows(consistency, time));
+    recordOperation({
+      client,
+      node: target.id,
+      action: 'count',
+      startMs,
+      outcome: response === null ? 'refused' : 'ok',
+    });
+    if (response === null) return null;
+    if (edgeTables.readCounts.window > tableCount) this.counts.mapsFromTables += 1;
+    const isStale = response.consistency === 'stale';
+    const includesLocal = isStale && client !== finalCheckClient;
+    const { mapBounds } = spans.computeBounds(isStale ? snapshots.applied : snapshots.all, time, includesLocal);
+    const actual = new Map<string, number>();
+    for (const { labels, count } of response.result.rows) {
+      addToCount(actual, labels.service, count);
+      if (labels.parentService !== null) addToCount(actual, `${labels.service} from ${labels.parentService}`, count);
+    }
+    for (const key of new Set([...actual.keys(), ...mapBounds.keys()])) {
+      const count = actual.get(key) ?? 0;
+      const { min = 0, max = 0 } = mapBounds.get(key) ?? {};
+      if (count < min || count > max)
+        reportViolation(
+          `Q10: the service map of ${target.id} (${response.consistency}, ${time.fromNs} to ${time.toNs}) counted ${count} spans for "${key}", expected ${min} to ${max}`,
+        );
+    }
+    return true;
+  }
+
   /** Resolves to null if the node rejects the query, or does not finish it. */
   async #count(
     client: string,
@@ -137,11 +206,7 @@ export class CountClients {
     const startMs = scheduler.nowMs;
     const isFinalCheck = client === finalCheckClient;
     const consistency = apObserver === null || (!isFinalCheck && random.below(4) === 0) ? 'linearizable' : null;
-    const { replica, retention } = target.store.cluster.status;
-    const snapshots = {
-      all: spans.takeSnapshot(null),
-      applied: spans.takeSnapshot({ id: target.id, applied: replica?.applied ?? 0, base: retention.trimmedTo }),
-    };
+    const snapshots = this.#takeSnapshots(target);
     const steps = createStepsWithin(time, minuteMs);
     const isLong = this.#hasLongQueries && !isFinalCheck && random.below(2) === 0;
     const query = (reads: NodeReadApi): Promise<CountResponse> => this.#query(reads, consistency, steps, source);

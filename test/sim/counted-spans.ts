@@ -1,6 +1,6 @@
 /**
- * The reference model for span statistics (invariants Q6 and Q8 in invariants.ts). It generates spans that start within
- * a few minutes, including late spans and spans in the first nanosecond of a minute, and tracks the committed entries
+ * The reference model for span statistics (invariants Q6, Q8 and Q10 in invariants.ts). It generates spans that start
+ * within a few minutes, including late spans and spans in the first nanosecond of a minute, and tracks the committed entries
  * that contain them. It finds spans by scanning payloads for their IDs, and shares no code with what it checks.
  */
 import type { Entry } from '../../src/raft/types.ts';
@@ -20,6 +20,8 @@ const firstMinute = BigInt(epochMs) / 60_000n;
 const startMinutes = [-200n, -1n, 0n, 0n, 1n, 2n] as const;
 /** The ID of a counted span is this prefix followed by the span's number. */
 const spanIdPrefix = Buffer.from('c0047ed5', 'hex');
+/** With its tag and length, which tell it from the ID of a parent. */
+const spanIdField = Buffer.concat([Buffer.of(0x12, 8), spanIdPrefix]);
 /** More than the 1,024 span names that a block counts separately. The rest go into an overflow series per service. */
 const wideExportSpans = 1_100;
 
@@ -51,6 +53,8 @@ export interface CountedBounds {
   readonly atMost: ReadonlyMap<string, number>;
   /** Whether one of the spans that must be counted is stored more than once. */
   readonly hasCopies: boolean;
+  /** The distinct spans by `service`, and those with a parent in another one by `service from parent`. */
+  readonly mapBounds: ReadonlyMap<string, { readonly min: number; readonly max: number }>;
 }
 
 /** The state of the log when a query started. */
@@ -74,9 +78,25 @@ export interface QueriedNode {
   readonly base: number;
 }
 
+interface CountedSpan {
+  readonly service: string;
+  readonly startNs: bigint;
+  readonly traceId: Uint8Array;
+  /** The number of its parent, which may be in another trace, or never be sent. */
+  readonly parent: number;
+  readonly encoded: Buffer;
+}
+
+function toSpanId(span: number): Buffer {
+  const id = Buffer.alloc(8);
+  spanIdPrefix.copy(id);
+  id.writeUInt32BE(span, spanIdPrefix.length);
+  return id;
+}
+
 export class CountedSpans {
   /** Indexed by span number. */
-  readonly #spans: { readonly service: string; readonly startNs: bigint; readonly encoded: Buffer }[] = [];
+  readonly #spans: CountedSpan[] = [];
   /** For each span, the node that it was sent to on each attempt. */
   readonly #recipients: string[][] = [];
   /** Every commit of a span, in log order: the span's number and the entry's index. */
@@ -91,30 +111,30 @@ export class CountedSpans {
     if (kind === 'trim') this.#trims.push({ entry: index, upTo: decodeTrim(payload).position.index });
     if (kind !== 'block') return;
     const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.length);
-    for (let offset = bytes.indexOf(spanIdPrefix); offset >= 0; offset = bytes.indexOf(spanIdPrefix, offset + 1))
-      this.#committed.push({ span: bytes.readUInt32BE(offset + spanIdPrefix.length), entry: index });
+    for (let offset = bytes.indexOf(spanIdField); offset >= 0; offset = bytes.indexOf(spanIdField, offset + 1))
+      this.#committed.push({ span: bytes.readUInt32BE(offset + spanIdField.length), entry: index });
   }
 
   /** Creates an export. If `isWide`, its spans have more distinct names than a block keeps. */
   createExport(random: SimRandom, isWide: boolean): CountedExport {
-    const traceId = random.bytes(16);
+    const traceId = (random.below(3) > 0 ? this.#spans.at(-1)?.traceId : null) ?? random.bytes(16);
     const service = random.pick(countedServices);
     const spans = Array.from({ length: isWide ? wideExportSpans : 1 + random.below(4) }, (_, name) => {
       const offsetNs = random.pick([0n, 0n, BigInt(random.below(60_000)) * 1_000_000n, minuteNs - 1n]);
       const startNs = (firstMinute + random.pick(startMinutes)) * minuteNs + offsetNs;
-      const id = Buffer.alloc(8);
-      spanIdPrefix.copy(id);
-      id.writeUInt32BE(this.#spans.length, spanIdPrefix.length);
+      // A parent can be sent before or after its child.
+      const parent = Math.max(0, this.#spans.length + random.pick([-4, -2, -1, 2, 4]));
       const encoded = messageField(2, [
         bytesField(1, traceId),
-        bytesField(2, id),
+        bytesField(2, toSpanId(this.#spans.length)),
+        bytesField(4, toSpanId(parent)),
         bytesField(5, `name ${name}`),
         fixed64Field(7, startNs),
         fixed64Field(8, startNs + 1_000n),
         encodeAttribute(9, serviceAttribute, service),
       ]);
       this.#recipients.push([]);
-      return this.#spans.push({ service, startNs, encoded }) - 1;
+      return this.#spans.push({ service, startNs, traceId, parent, encoded }) - 1;
     });
     return this.#encodeExport(spans);
   }
@@ -169,8 +189,7 @@ export class CountedSpans {
     const createCounts = (): Map<string, number> => new Map();
     const [atLeast, distinctAtMost, atMost] = [createCounts(), createCounts(), createCounts()];
     let hasCopies = false;
-    for (const [span, { service, startNs }] of this.#spans.entries()) {
-      if (startNs < fromNs || startNs > toNs) continue;
+    const countCopies = (span: number): { readonly minCopies: number; readonly maxCopies: number } => {
       const [copies, recipients] = [entriesBySpan.get(span) ?? [], this.#recipients[span] ?? []];
       const minCopies = copies.filter(({ entry }) => entry > trimmed && entry <= snapshot.applied).length;
       const expiredCopies = copies.filter(({ entry }) => entry <= snapshot.trimmed).length;
@@ -179,6 +198,21 @@ export class CountedSpans {
       const maxCopies = includesLocal
         ? recipients.length - (mayRemainInLocalLog ? 0 : expiredCopies)
         : copies.length - expiredCopies;
+      return { minCopies, maxCopies };
+    };
+    const mapBounds = new Map<string, { min: number; max: number }>();
+    const addToMap = (key: string, spans: readonly number[]): void => {
+      const bounds = mapBounds.getOrInsert(key, { min: 0, max: 0 });
+      if (spans.every((span) => countCopies(span).minCopies > 0)) bounds.min += 1;
+      if (spans.every((span) => countCopies(span).maxCopies > 0)) bounds.max += 1;
+    };
+    for (const [span, { service, startNs, traceId, parent }] of this.#spans.entries()) {
+      if (startNs < fromNs || startNs > toNs) continue;
+      const { minCopies, maxCopies } = countCopies(span);
+      const parentSpan = this.#spans[parent];
+      addToMap(service, [span]);
+      if (parentSpan?.traceId === traceId && parentSpan.service !== service)
+        addToMap(`${service} from ${parentSpan.service}`, [span, parent]);
       const key = `${service} ${startNs / minuteNs}`;
       const add = (counts: Map<string, number>, count: number) => counts.set(key, (counts.get(key) ?? 0) + count);
       add(atLeast, Math.min(1, minCopies));
@@ -186,6 +220,6 @@ export class CountedSpans {
       add(atMost, maxCopies);
       hasCopies ||= minCopies > 1;
     }
-    return { atLeast, distinctAtMost, atMost, hasCopies };
+    return { atLeast, distinctAtMost, atMost, hasCopies, mapBounds };
   }
 }

@@ -89,6 +89,8 @@ export const invariants = {
   Q6: 'On every node, the count for each minute and service includes all spans that were acknowledged and have not expired. Exports without a response may be counted too. This holds for rollups and for scans.',
   Q8: 'A count that is reported as exact includes a resent span once, however its copies were batched. Otherwise, the reported bounds contain the number of distinct spans. Once the faults have ended, counts on an undamaged node are exact, from scans and from rollups, unless another cell may have a copy (rule S7).',
   Q9: 'The columns and the packs that a node holds in memory never exceed the capacity of its column cache.',
+  Q10: 'The service map counts each stored span once, and attributes it to its parent in another service whenever both are stored, in whichever order they arrived (rule S13).',
+  Q11: 'After the last purge, the service map of each node counts as many spans as its rollups, so no edge table has a deleted trace.',
 
   // Change events
   Q7: 'Each change is published once: while its `notice` entry is in the log and less than three hours old, no other entry reports it. Every node has one event, in log order, for each remaining `notice` entry that is newer than the last deletion in its tenant.',

@@ -125,6 +125,7 @@ export const coverageMarks = [
   'counted spans',
   'resent span counted once',
   'count with bounds',
+  'service map from stored tables',
   'published change',
   'archived file',
   'deleted trace',
@@ -700,6 +701,7 @@ class Simulation {
       ['counted spans', this.#workload.countClients.counts.responses > 0],
       ['resent span counted once', this.#workload.countClients.counts.deduplicated > 0],
       ['count with bounds', this.#workload.countClients.counts.bounded > 0],
+      ['service map from stored tables', this.#workload.countClients.counts.mapsFromTables > 0],
       ['published change', this.#workload.changes.counts.published > 0],
       ['archived file', this.#archive.fileCount > 0],
       ['deleted trace', this.#workload.deletions.counts.lookups > 0],
@@ -780,6 +782,10 @@ class Simulation {
         }
     }
     if (isWholeCluster) await this.#checkPurged(nodes);
+    for (const node of nodes)
+      await this.#retryFinalCheck(node, 'read the service map', (target) =>
+        this.#workload.countClients.checkWholeMap(target),
+      );
     this.#throwIfFailed();
   }
 

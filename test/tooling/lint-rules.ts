@@ -143,7 +143,11 @@ const noRawLog = {
 };
 
 /** The features of format level 17, which must wait while a member runs 1.2.0 or has `--max-format-level 16`. */
-const currentLevelGates: ReadonlySet<string> = new Set(['minFormatLevelForIndexing', 'minFormatLevelForSplitRollups']);
+const currentLevelGates: ReadonlySet<string> = new Set([
+  'minFormatLevelForEdgeTables',
+  'minFormatLevelForIndexing',
+  'minFormatLevelForSplitRollups',
+]);
 
 /** Returns the name of the variable, property or function from which an expression takes its value. */
 function getValueName(node?: Node): string {

@@ -10,7 +10,8 @@ import type { StatusOptions } from '../api-options.ts';
 
 export const policyConflictMetric = 'quorate_policy_conflict';
 
-export function registerNodeMetrics({ archive, clock, cluster, loopDelay, metrics }: StatusOptions): void {
+export function registerNodeMetrics(options: StatusOptions): void {
+  const { archive, clock, cluster, edgeTables, loopDelay, metrics } = options;
   metrics.registerAll({
     quorate_disk_free_bytes: [
       'Free space on the data disk in bytes, not counting the ballast file.',
@@ -218,7 +219,19 @@ export function registerNodeMetrics({ archive, clock, cluster, loopDelay, metric
     'Total number of spans that queries have measured in `columns`, or have assembled `whole`, which is much slower. Cached results count toward neither.',
     () => cluster.scannedSpans,
   );
-  const listJobs = () => [...cluster.jobStatuses, archive.indexUpdater.job.status];
+  metrics.registerLabeledCounter(
+    'source',
+    'quorate_edge_table_reads_total',
+    'Total number of edge tables that the service map has read for an `hour` or a `window`, or has `joined` from spans, which is much slower.',
+    () => edgeTables.readCounts,
+  );
+  metrics.registerAll({
+    quorate_edge_tables_pending: [
+      'Number of edge tables that remain to be built. The service map joins the spans of their windows on demand.',
+      () => edgeTables.pendingCount,
+    ],
+  });
+  const listJobs = () => [...cluster.jobStatuses, archive.indexUpdater.job.status, edgeTables.job.status];
   // Prometheus reserves the label `job` for the scrape target.
   metrics.registerLabeledCounter(
     'background_job',

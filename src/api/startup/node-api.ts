@@ -108,6 +108,7 @@ function createApiOptions(
     store,
     cluster: store.cluster,
     archive: store.archive,
+    edgeTables: store.edgeTables,
     deletions: store.deletions,
     redaction: config.redaction,
     executor,

@@ -72,11 +72,13 @@ export const estimateBlockBytes = ({ window: { first, last, bytes } }: Pick<Cand
 export const findHighestBound = (blocks: readonly Pick<CandidateBlock, 'boundNs'>[]): bigint =>
   blocks.reduce((highest, { boundNs }) => (boundNs > highest ? boundNs : highest), 0n);
 
+/** The size of the blocks that fill about one pack. */
+export const typicalSegmentBytes = 512 * KiB;
 /**
  * The size of a group of blocks without a segment that is converted at once. The first is about one pack. A sample uses
  * smaller groups, so that it can spread them more evenly, and so does a search, which may need only a few spans.
  */
-const convertedBytes = { convert: 512 * KiB, sample: 128 * KiB, read: 128 * KiB };
+const convertedBytes = { convert: typicalSegmentBytes, sample: 128 * KiB, read: 128 * KiB };
 const maxBlocksPerRead = 64;
 
 /**

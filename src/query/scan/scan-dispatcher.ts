@@ -52,7 +52,6 @@ export interface TaskRequest<Params, Output> {
   readonly diversion?: (TraceDiversion & { readonly affects: (block: CandidateBlock) => boolean }) | null;
   /** If present, a task is abandoned at this monotonic time, or when its output grows too large. */
   readonly deadlineMs?: number | undefined;
-  readonly isBehind?: (fraction: number) => boolean;
 }
 
 export interface RunRequestItem extends Pick<TaskRun, 'entryRanges'> {
@@ -98,7 +97,7 @@ const mergeUnits = (units: readonly ScanUnit[]): ScanUnit[] =>
     })),
   );
 
-function rejectCrash(error: unknown): never {
+export function rejectCrash(error: unknown): never {
   throw error instanceof WorkerCrashError
     ? new QuorateError('unavailable', `${error.message}: retry the query`)
     : error;
@@ -266,7 +265,7 @@ export class ScanDispatcher {
   }
 
   async #submit<Params, Output>(
-    { task, params, selectsCopies = false, diversion = null, deadlineMs, isBehind }: TaskRequest<Params, Output>,
+    { task, params, selectsCopies = false, diversion = null, deadlineMs }: TaskRequest<Params, Output>,
     units: readonly ScanUnit[],
   ): Promise<ScanOutcome<Output>> {
     const { clock, compute } = this.#view;
@@ -294,7 +293,7 @@ export class ScanDispatcher {
     };
     try {
       return await compute.run(task, input, {
-        host: { ...this.#createReaders(units), isBehind: async (fraction) => isBehind?.(fraction) ?? false },
+        host: this.#createReaders(units),
         generation: units.reduce((oldest, { generation }) => Math.min(oldest, generation), compute.generation),
         affinity: units[0] === undefined ? 0 : getLane(units[0]),
         timeoutMs: deadlineMs === undefined ? Infinity : deadlineMs - clock.monotonicMs(),
@@ -304,7 +303,7 @@ export class ScanDispatcher {
     }
   }
 
-  #createReaders(units: readonly ScanUnit[]): Omit<ScanHost, 'isBehind'> {
+  #createReaders(units: readonly ScanUnit[]): ScanHost {
     const { getTombstones } = this.#view;
     const getUnit = (position = 0): ScanUnit => units[position] as ScanUnit;
     return {

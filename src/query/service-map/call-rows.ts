@@ -16,6 +16,8 @@ export interface CallRow {
   readonly durations: DurationHistogram;
 }
 
+export const noDurations: DurationHistogram = { longestNs: 0, buckets: [], counts: [] };
+
 /** The rows of the spans that start in a time range. */
 export interface CallRows {
   readonly rows: readonly CallRow[];
@@ -89,7 +91,7 @@ export class CallRowSum {
 function omitEmptyBuckets({ longestNs, buckets, counts }: HistogramAccumulator): DurationHistogram {
   const remaining = buckets.filter((_, index) => counts[index] !== 0);
   const highest = remaining.at(-1);
-  const boundNs = highest === buckets.at(-1) ? longestNs : highest === undefined ? 0 : getBucketUpperBoundNs(highest);
+  const boundNs = highest === undefined ? 0 : 1_000 * Math.ceil(getBucketUpperBoundNs(highest) / 1_000);
   return { longestNs: Math.min(longestNs, boundNs), buckets: remaining, counts: counts.filter((count) => count !== 0) };
 }
 

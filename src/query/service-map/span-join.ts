@@ -35,6 +35,12 @@ export interface JoinedLinks<Role> {
 /** `links` is valid only during the call. `row` is the position of the span among those that were waiting. */
 export type JoinVisitor<Role> = (role: Role, durationNs: number, links: JoinedLinks<Role>, row: number) => void;
 
+/**
+ * Without the spans of one service, their children in others normally become orphans. If span IDs are shared, a join
+ * without the service of `hidden`, but with those of the other two roles, can instead give a span another parent.
+ */
+export type AmbiguityVisitor<Role> = (hidden: Role, visible: Role, alsoVisible: Role) => void;
+
 // The words of a row. A key is a span ID combined with a 64-bit hash of the trace ID and the tenant. A root has its
 // own key as its parent.
 const keyWord = 0;
@@ -124,12 +130,18 @@ export class SpanJoin<Role extends JoinRole> {
   }
 
   /** Visits the counted spans of the traces that end by `segment`, and removes those traces. */
-  *join(segment: number, visit: JoinVisitor<Role>): Generator<void, void, void> {
+  *join(
+    segment: number,
+    visit: JoinVisitor<Role>,
+    visitAmbiguity?: AmbiguityVisitor<Role>,
+  ): Generator<void, void, void> {
     const [words, durationsNs] = [this.#words, this.#durationsNs];
     const isComplete = (row: number): boolean => (words[wordsPerRow * row + lastSegmentWord] as number) <= segment;
     const links = new SpanLinks(words, durationsNs.subarray(0, this.size), this.#roles, this.#arena, this.#calleeSets);
     yield* this.#visitRows((row) => (isComplete(row) ? links.insert(row) : links.skip(row)));
     yield* this.#visitRows((row) => links.findParent(row));
+    if (links.hasSharedIds && visitAmbiguity !== undefined)
+      yield* this.#visitRows((row) => links.findAmbiguities(row, visitAmbiguity));
     yield* this.#visitRows((row) => links.answerCalls(row));
     yield* this.#visitRows((row) => links.visit(row, visit));
     let size = 0;
@@ -171,15 +183,17 @@ class CalleeSets {
 
 /** The state of one join. Each of its phases must finish for all rows before the next one starts. */
 class SpanLinks<Role extends JoinRole> {
+  /** Whether any two rows have the same key. */
+  hasSharedIds = false;
   readonly #words: Int32Array;
   readonly #durationsNs: Float64Array;
   readonly #roles: readonly Role[];
   /**
-   * An open-addressing table whose slots hold a row number plus one, or 0 if empty. For each key, it holds the first
-   * callee span and the first non-callee span.
+   * An open-addressing table whose slots hold a row number plus one, or 0 if empty. For each key, it holds one
+   * callee span and one other span.
    */
   readonly #slots: Int32Array;
-  /** The spans that are not in `#slots` because a different span has the same key and `isCallee` value. */
+  /** The spans of which several have the same key and `isCallee` value. */
   readonly #collidingSpans = new Set<string>();
   readonly #parents: Int32Array;
   readonly #calleeSets: CalleeSets;
@@ -220,37 +234,53 @@ class SpanLinks<Role extends JoinRole> {
     const slots = this.#slots;
     const key = wordsPerRow * row + keyWord;
     let slot = this.#hash(key);
-    let otherSide = noRow;
     for (; slots[slot] !== 0; slot = (slot + 1) & (slots.length - 1)) {
       const other = (slots[slot] as number) - 1;
       if (!this.#hasKey(other, key)) continue;
-      if (this.#getRole(other).isCallee === this.#getRole(row).isCallee) {
-        if (this.#isCopy(row, other)) this.skip(row);
-        return;
-      }
-      otherSide = other;
+      this.hasSharedIds = true;
+      if (this.#getRole(other).isCallee !== this.#getRole(row).isCallee) continue;
+      if (this.#isCopy(row, other)) return this.skip(row);
+      if (!this.#precedes(row, other)) return;
+      break;
     }
     slots[slot] = row + 1;
-    if (otherSide === noRow) return;
-    if (this.#getRole(row).isCallee) this.#parents[row] = otherSide;
-    else this.#parents[otherSide] = row;
   }
 
-  #isCopy(row: number, firstRow: number): boolean {
+  #isCopy(row: number, otherRow: number): boolean {
     const format = (source: number): string => {
       const start = wordsPerRow * source;
       return `${this.#words.subarray(start, start + lastSegmentWord).join()} ${this.#durationsNs[source]}`;
     };
-    const span = format(row);
-    if (span === format(firstRow) || this.#collidingSpans.has(span)) return true;
-    this.#collidingSpans.add(span);
-    return false;
+    const { size } = this.#collidingSpans.add(format(otherRow));
+    return this.#collidingSpans.add(format(row)).size === size;
+  }
+
+  /** Decides which of two spans with the same key and side gets the children, regardless of the order of the rows. */
+  #precedes(row: number, other: number): boolean {
+    const role = this.#getRole(row);
+    const otherRole = this.#getRole(other);
+    if (role.service !== otherRole.service) return role.service < otherRole.service;
+    if (role.part !== otherRole.part) return role.part < otherRole.part;
+    return (this.#durationsNs[row] as number) > (this.#durationsNs[other] as number);
+  }
+
+  /** Returns the row in `#slots` that has the key at this position in `#words`, and is on this side of a call. */
+  #find(key: number, isCallee: boolean): number {
+    const slots = this.#slots;
+    for (let slot = this.#hash(key); slots[slot] !== 0; slot = (slot + 1) & (slots.length - 1)) {
+      const row = (slots[slot] as number) - 1;
+      if (this.#hasKey(row, key) && this.#getRole(row).isCallee === isCallee) return row;
+    }
+    return noRow;
   }
 
   /** Of two spans with the parent's ID, prefers the one in the child's service, and then the callee's. */
   findParent(row: number): void {
     const slots = this.#slots;
     const key = wordsPerRow * row + parentKeyWord;
+    if (this.#parents[row] === skippedRow) return;
+    if (this.hasSharedIds && this.#getRole(row).isCallee)
+      this.#parents[row] = this.#find(wordsPerRow * row + keyWord, false);
     if (this.#parents[row] !== noRow || this.#hasKey(row, key)) return;
     let parent = noRow;
     for (let slot = this.#hash(key); slots[slot] !== 0; slot = (slot + 1) & (slots.length - 1)) {
@@ -262,6 +292,21 @@ class SpanLinks<Role extends JoinRole> {
         parent = other;
     }
     this.#parents[row] = parent;
+  }
+
+  findAmbiguities(row: number, visit: AmbiguityVisitor<Role>): void {
+    const parent = this.#parents[row] as number;
+    if (parent === skippedRow) return;
+    const role = this.#getRole(row);
+    const winner = this.#getRole(this.#find(wordsPerRow * row + keyWord, role.isCallee));
+    if (winner.service !== role.service) visit(winner, role, role);
+    const key = wordsPerRow * row + parentKeyWord;
+    if (parent === noRow || this.#hasKey(row, key)) return;
+    const parentRole = this.#getRole(parent);
+    if (parentRole.service === role.service) return;
+    for (const other of [this.#find(key, false), this.#find(key, true)])
+      if (other !== noRow && this.#getRole(other).service !== parentRole.service)
+        visit(parentRole, role, this.#getRole(other));
   }
 
   #rankParent(parent: number, child: number): number {

@@ -49,13 +49,9 @@ export function* findCopies(
   readMarks: (index: LogIndex) => Promise<BlockMarks['marks']>,
 ): WaitingJob<number[]> {
   const copies: number[] = [];
-  for (const { index, version, expiredThrough, isPerWriter, keepsVersions } of blocks) {
-    const column = yield* reader.read({
-      key: `marks ${index} ${version}`,
-      *build(pack) {
-        return locateMarks(pack, index, yield* waitFor(readMarks(index)));
-      },
-    });
+  for (const block of blocks) {
+    const { expiredThrough, isPerWriter, keepsVersions } = block;
+    const column = yield* readMarkColumn(reader, block, readMarks);
     const originals = isPerWriter ? column.originalsOfWriter : column.originals;
     for (let mark = 0; mark < originals.length; mark += 1) {
       const isSuperseded = !keepsVersions && (column.supersededBy[mark] as number) > expiredThrough;
@@ -64,6 +60,18 @@ export function* findCopies(
   }
   return copies;
 }
+
+export const readMarkColumn = (
+  reader: SegmentReader,
+  { index, version }: MarkedBlock,
+  readMarks: (index: LogIndex) => Promise<BlockMarks['marks']>,
+): WaitingJob<MarkColumn> =>
+  reader.read({
+    key: `marks ${index} ${version}`,
+    *build(pack) {
+      return locateMarks(pack, index, yield* waitFor(readMarks(index)));
+    },
+  });
 
 /** A mark has no span if its trace has been purged. */
 function locateMarks(pack: Pack, index: LogIndex, marks: BlockMarks['marks']): MarkColumn {

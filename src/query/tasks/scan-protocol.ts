@@ -103,8 +103,6 @@ export type ScanHost = {
   /** Returns the offsets of the fingerprints that a deleted trace has. */
   readonly findDeletedFingerprints: (fingerprints: Float64Array) => Promise<number[]>;
   readonly areDeleted: (traces: readonly TenantTrace[]) => Promise<boolean[]>;
-  /** Whether a task that has done this fraction of its work is too slow to finish. */
-  readonly isBehind: (fraction: number) => Promise<boolean>;
 };
 
 export type ScanTask<Params, Output> = Task<ScanInput<Params>, ScanOutcome<Output>, ScanHost>;

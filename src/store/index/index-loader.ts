@@ -7,6 +7,8 @@ import {
   verifyRecord,
   legacyTimesKey,
   duplicatesKey,
+  edgeTableInfoKey,
+  edgeTableKinds,
   hasReroutedSpans,
   signaturesKey,
   reroutedSpansKey,
@@ -15,6 +17,7 @@ import {
   windowKey,
 } from './index-records.ts';
 import { type BlockMarks, decodeDuplicateMarks, linkCompletions, WindowDuplicates } from './duplicate-marks.ts';
+import { loadEdgeTable } from './edge-table-store.ts';
 import { decodeReroutedSpans, type ReroutedSpans } from './rerouted-spans.ts';
 import { getLastWindowInGroup } from './trace-signatures.ts';
 import type { IndexStore } from './index-store.ts';
@@ -31,6 +34,9 @@ export async function loadWindows(store: IndexStore, firstWindow: number, lastWi
     const windowNumbers = Array.from({ length: count }, (_, offset) => batchStart + offset);
     const keys = [windowKey, timesKey, legacyTimesKey, duplicatesKey].flatMap((toKey) => windowNumbers.map(toKey));
     const records = await store.getMany(keys);
+    const edgeTables = await store.getMany(
+      edgeTableKinds.flatMap((kind) => windowNumbers.map((number) => edgeTableInfoKey(number, kind))),
+    );
     for (const [offset, windowNumber] of windowNumbers.entries()) {
       const record = records[offset];
       if (record === undefined) throw new CorruptionError(`index window ${windowNumber}`, 'record is missing');
@@ -50,6 +56,8 @@ export async function loadWindows(store: IndexStore, firstWindow: number, lastWi
         throw new CorruptionError(`index window ${window.number}`, 'not contiguous with the previous window');
       }
       windows.push(window);
+      for (const [position, kind] of edgeTableKinds.entries())
+        loadEdgeTable(windows, kind, edgeTables[position * count + offset]);
       for (const blockMarks of marks ?? []) linkCompletions(windows, blockMarks);
     }
   }

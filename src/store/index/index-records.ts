@@ -34,6 +34,7 @@ import {
   isEmptyRange,
   readTimeRange,
   type SpanTimes,
+  type TimeRange,
 } from '../blocks/block-summary.ts';
 import { VarintReader } from '../varint.ts';
 import {
@@ -92,6 +93,13 @@ export const signaturesKey = (window: number, bucket: number): Uint8Array =>
 /** The key of one bucket of the expiry markers that apply while this is the first window. */
 export const expiryMarkersKey = (window: number, bucket: number): Uint8Array =>
   encodeKey(window, recordKinds.window, 10, bucket);
+/** An edge table covers one window, or the hour that ends with it. See edge-table-store.ts. */
+export const edgeTableKinds = ['window', 'hour'] as const;
+export type EdgeTableKind = (typeof edgeTableKinds)[number];
+export const edgeTableInfoKey = (window: number, kind: EdgeTableKind): Uint8Array =>
+  encodeKey(window, recordKinds.window, 12, edgeTableKinds.indexOf(kind));
+export const edgeTableKey = (window: number, kind: EdgeTableKind): Uint8Array =>
+  encodeKey(window, recordKinds.window, 13, edgeTableKinds.indexOf(kind));
 export const bucketKey = (window: number, bucket: number): Uint8Array => encodeKey(window, recordKinds.bucket, bucket);
 export const flushKey = (window: number): Uint8Array => encodeKey(window, recordKinds.flush);
 /** Returns the window that a key belongs to. */
@@ -146,6 +154,23 @@ interface WindowRange {
   readonly stats: EntryStats;
 }
 
+export interface EdgeTableValidity {
+  /** The entries up to this one had expired when the table was computed. */
+  readonly base: number;
+  /** The table is wrong once this entry has expired. */
+  readonly oldestEntry: number;
+}
+
+/** The description of a stored edge table. */
+export interface EdgeTableInfo extends EdgeTableValidity {
+  readonly first: LogIndex;
+  /** The start times of all spans from which it was computed. */
+  readonly times: TimeRange;
+  /** Of its contents. */
+  readonly checksum: number;
+  readonly windowsChecksum: number;
+}
+
 /** The in-memory metadata of a window on disk. */
 export class StoredWindow {
   readonly number: number;
@@ -169,6 +194,9 @@ export class StoredWindow {
   /** The hourly rollup that includes this window, if any. */
   hour: HourlyRollupRef | null = null;
   duplicates: WindowDuplicates;
+  readonly edgeTables: Record<EdgeTableKind, EdgeTableInfo | null> = { window: null, hour: null };
+  /** Changes when a purge removes traces from the window. */
+  readonly contentChecksum: number;
   /** If there are any, they are stored in a separate record. */
   reroutedSpans: readonly ReroutedSpans[] = [];
   /**
@@ -188,6 +216,7 @@ export class StoredWindow {
     this.last = fields.last;
     this.stats = fields.stats;
     this.info = { first: fields.first, last: fields.last, ...fields.stats };
+    this.contentChecksum = crc32(fields.filter.bytes, fields.stats.bytes >>> 0);
     this.#bloomFilter = fields.filter;
     this.#bucketBitmap = fields.buckets;
     this.duplicates = new WindowDuplicates(asIndex(this.first - 1));

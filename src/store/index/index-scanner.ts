@@ -1,9 +1,10 @@
 /**
- * Bulk reads of postings, for scrubbing, digests and deletion. Each scan runs under `IndexStore.protect`, so the
- * windows that exist when it starts stay readable. A missing or corrupt record rejects with `CorruptionError`, after
+ * Bulk reads of postings, for scrubbing, digests, deletion and joins. Each scan runs under `IndexStore.protect`, so
+ * the windows that exist when it starts stay readable. A missing or corrupt record rejects with `CorruptionError`, after
  * which the caller must rebuild the index.
  */
 import type { Executor } from '../../platform/executor.ts';
+import type { Limiter } from '../../platform/semaphore.ts';
 import { emptyLog, type LogIndex } from '../../raft/types.ts';
 import type { Fingerprint } from '../blocks/fingerprint.ts';
 import type { EntryRange } from '../packs/pack-format.ts';
@@ -15,9 +16,23 @@ import type { IndexStore } from './index-store.ts';
 import type { WindowList } from './window-list.ts';
 
 const recordsPerRead = 64;
+const recordsPerLookup = 256;
 const referencesPerYield = 1_024;
 
+interface WindowSearch {
+  readonly window: StoredWindow;
+  readonly search: TraceSearch;
+}
+
 type WindowFilter = (window: EntryRange) => boolean;
+
+/** A range of entries in which to look up the first `traceCount` of some traces. */
+export interface TraceSearch extends EntryRange {
+  readonly traceCount: number;
+}
+
+/** Receives the position of a trace in its list, and entries that may contain it. */
+export type PostingVisitor = (trace: number, entries: readonly LogIndex[]) => void;
 
 export class IndexScanner {
   readonly #store: IndexStore;
@@ -37,6 +52,76 @@ export class IndexScanner {
     const keys = buckets.map((bucket) => bucketKey(window.number, bucket));
     const records = await this.#store.protect(() => this.#store.getMany(keys));
     return buckets.flatMap((bucket, i) => window.decodeBucket(bucket, records[i]));
+  }
+
+  /** Like a lookup of each trace, at a fraction of the cost. The searches must be in log order, and not overlap. */
+  lookupMany(
+    traces: readonly Fingerprint[],
+    searches: readonly TraceSearch[],
+    limiter: Limiter,
+    visit: PostingVisitor,
+  ): Promise<void> {
+    return this.#store.protect(async () => {
+      const visitWithin = ({ first, last }: EntryRange, trace: number, entries: readonly LogIndex[]): void => {
+        const found = entries.filter((index) => index >= first && index <= last);
+        if (found.length > 0) visit(trace, found);
+      };
+      // Both lists are taken at once, because a flush moves windows from one to the other.
+      const inMemory = this.#windows.inMemory.flatMap((window) =>
+        searches
+          .filter(({ first, last }) => first <= window.last && last >= window.first)
+          .map((search) => ({ window, search })),
+      );
+      const stored = searches.flatMap((search) =>
+        this.#windows.findStored([search]).map((window) => ({ window, search })),
+      );
+      for (const { window, search } of inMemory) {
+        for (let trace = 0; trace < search.traceCount; trace += 1)
+          visitWithin(search, trace, window.find(traces[trace] as Fingerprint));
+        await this.#executor.nextTurn();
+      }
+      const candidates = await this.#findCandidates(traces, stored, limiter);
+      for (let start = 0; start < candidates.length; start += recordsPerLookup) {
+        const batch = candidates.slice(start, start + recordsPerLookup);
+        const keys = batch.map(({ window, trace }) =>
+          bucketKey(window.number, getPostingBucket(traces[trace] as Fingerprint)),
+        );
+        const records = await limiter(() => this.#store.getMany(keys));
+        for (const [i, { window, search, trace }] of batch.entries()) {
+          const fingerprint = traces[trace] as Fingerprint;
+          const [posting] = window.decodeBucket(getPostingBucket(fingerprint), records[i], fingerprint);
+          if (posting !== undefined) visitWithin(search, trace, posting.indices);
+        }
+      }
+    });
+  }
+
+  /** Returns the pairs of a window and a trace that its Bloom filter or its signatures do not rule out. */
+  async #findCandidates(
+    traces: readonly Fingerprint[],
+    searches: readonly WindowSearch[],
+    limiter: Limiter,
+  ): Promise<(WindowSearch & { readonly trace: number })[]> {
+    const candidates: (WindowSearch & { readonly trace: number })[] = [];
+    const { signed = [], filtered = [] } = Object.groupBy(searches, ({ window }) =>
+      window.hasSignatures ? 'signed' : 'filtered',
+    );
+    const testFilters = function* (): Generator<void, void> {
+      for (const { window, search } of filtered) {
+        for (let trace = 0; trace < search.traceCount; trace += 1)
+          if (window.mayContain(traces[trace] as Fingerprint)) candidates.push({ window, search, trace });
+        yield;
+      }
+    };
+    await this.#executor.run(testFilters());
+    for (let trace = 0, remaining = signed; ; trace += 1) {
+      remaining = remaining.filter(({ search }) => trace < search.traceCount);
+      if (remaining.length === 0) return candidates;
+      const windows = remaining.map(({ window }) => window);
+      const matches = await this.#store.signatureReader.filterWindows(windows, traces[trace] as Fingerprint, limiter);
+      for (const match of new Set(matches))
+        for (const { window, search } of remaining) if (window === match) candidates.push({ window, search, trace });
+    }
   }
 
   /**

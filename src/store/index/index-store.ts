@@ -9,6 +9,7 @@ import { QuorateError } from '../../common/errors.ts';
 import type { Codec } from '../../platform/codec.ts';
 import { DiskError } from '../../platform/disk-error.ts';
 import type { KeyValueStore, KeyValueOperation } from '../../platform/key-value.ts';
+import type { Disk } from '../../platform/platform.ts';
 import { successorKey } from '../record.ts';
 import { CorruptionError } from '../storage-errors.ts';
 import { IndexGarbageCollector, type IndexGcOptions } from './index-gc.ts';
@@ -28,6 +29,25 @@ const toCorruptionError = (cause: DiskError): CorruptionError =>
 
 export const createRebuildingError = (): QuorateError =>
   new QuorateError('not-ready', 'this node is rebuilding its index: retry later or try another node');
+
+/**
+ * Opens the index's store. If its files are corrupt, it is recreated empty: the index is a cache, so it must not keep
+ * the node from starting.
+ */
+export async function openIndexStore(
+  disk: Disk,
+  name: string,
+  warn?: (message: string) => void,
+): Promise<KeyValueStore> {
+  try {
+    return await disk.openKeyValue(name);
+  } catch (error) {
+    if (!(error instanceof DiskError) || (error.code !== 'damaged' && error.code !== 'io')) throw error;
+    warn?.(`rebuilding the index from the log because its files cannot be opened: ${error.message}`);
+    await disk.destroyKeyValue(name);
+    return disk.openKeyValue(name);
+  }
+}
 
 export class IndexStore {
   readonly gc: IndexGarbageCollector;

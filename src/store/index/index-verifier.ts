@@ -16,6 +16,9 @@ import type { Fingerprint } from '../blocks/fingerprint.ts';
 import {
   bucketKey,
   duplicatesKey,
+  edgeTableInfoKey,
+  edgeTableKey,
+  edgeTableKinds,
   legacyTimesKey,
   verifyRecord,
   decodeFlushRecord,
@@ -258,6 +261,9 @@ async function readWindows(
         throw new CorruptionError(`window ${number}`, 'not contiguous with the previous window');
       windows.push(window);
       if (marks !== undefined) decodeMarksRecord(number, marks);
+      const tableKeys = edgeTableKinds.flatMap((kind) => [edgeTableInfoKey(number, kind), edgeTableKey(number, kind)]);
+      for (const [i, table] of (await kvStore.getMany(tableKeys)).entries())
+        if (table !== undefined) verifyRecord(tableKeys[i] as Uint8Array, table, `edge table of window ${number}`);
     } catch (error) {
       onFinding({ part: 'index', where: `window ${number}`, what: describeReadError(error) });
     }

@@ -13,9 +13,8 @@ import { limits } from '../../common/limits.ts';
 import type { Logger } from '../../common/logger.ts';
 import type { BackgroundJob } from '../../platform/background-job.ts';
 import { DiskError } from '../../platform/disk-error.ts';
-import type { KeyValueStore } from '../../platform/key-value.ts';
 import { Sleeper } from '../../platform/timers.ts';
-import type { Disk, Platform } from '../../platform/platform.ts';
+import type { Platform } from '../../platform/platform.ts';
 import { asIndex, emptyLog, type Entry, type LogIndex, type LogPosition } from '../../raft/types.ts';
 import { Summarizer } from '../blocks/summarizer.ts';
 import { type BlockLog, NotInLogError } from '../log/block-log.ts';
@@ -29,7 +28,9 @@ import { readIndexedBlock } from '../blocks/indexed-block.ts';
 import { PartialRollupCache } from './partial-rollups.ts';
 import { rebuildWindow } from './window-rebuild.ts';
 import { SummaryBackfill } from './summary-backfill.ts';
-import { createRebuildingError } from './index-store.ts';
+import { createRebuildingError, openIndexStore } from './index-store.ts';
+import type { MissingEdgeTable, StoredEdgeTable } from './edge-table-store.ts';
+import type { IndexScanner } from './index-scanner.ts';
 import type { IndexDigest } from './index-digest.ts';
 import { type EntryRange, findFirstEndingAtOrAfter } from '../packs/pack-format.ts';
 import type { ReadGuard, SearchableWindow } from './searchable-window.ts';
@@ -258,6 +259,22 @@ export class TraceIndexer {
    */
   lookup(fingerprint: Fingerprint, limiter?: Limiter, ranges?: readonly EntryRange[]): Promise<LogIndex[]> {
     return this.#runGuarded(() => this.#traceIndex.lookup(fingerprint, limiter, ranges));
+  }
+
+  /** See `IndexScanner.lookupMany`. Rejects with `not-ready` during a rebuild. */
+  lookupMany(...args: Parameters<IndexScanner['lookupMany']>): Promise<void> {
+    return this.#runGuarded(() => this.#traceIndex.scanner.lookupMany(...args));
+  }
+
+  /** See `EdgeTableStore.list`. Throws `not-ready` during a rebuild. */
+  listEdgeTables(base: LogIndex, limiter: Limiter): StoredEdgeTable[] {
+    if (this.#activeRebuild !== null) throw createRebuildingError();
+    const guard = this.#readGuard;
+    return this.#traceIndex.edgeTables.list(base, (read) => guard(() => limiter(read)));
+  }
+
+  listMissingEdgeTables(): MissingEdgeTable[] {
+    return this.#activeRebuild === null ? this.#traceIndex.edgeTables.listMissing(this.#base.index) : [];
   }
 
   /** Like `lookup`, but the result has an entry at or below the base if the trace is partly expired. */
@@ -545,25 +562,6 @@ export class TraceIndexer {
         'failed to flush the index during shutdown; the next start will replay the missing entries from the log',
       );
     }
-  }
-}
-
-/**
- * Opens the index's store. If its files are corrupt, it is recreated empty: the index is a cache, so it must not keep
- * the node from starting.
- */
-export async function openIndexStore(
-  disk: Disk,
-  name: string,
-  warn?: (message: string) => void,
-): Promise<KeyValueStore> {
-  try {
-    return await disk.openKeyValue(name);
-  } catch (error) {
-    if (!(error instanceof DiskError) || (error.code !== 'damaged' && error.code !== 'io')) throw error;
-    warn?.(`rebuilding the index from the log because its files cannot be opened: ${error.message}`);
-    await disk.destroyKeyValue(name);
-    return disk.openKeyValue(name);
   }
 }
 

@@ -19,6 +19,7 @@ export interface NodeSettings {
   readonly columnCacheBytes?: number;
   readonly crashesWorkers?: boolean;
   readonly retention?: RetentionLimits;
+  readonly maxFormatLevel?: number | null;
   readonly tuning?: Partial<Tuning>;
 }
 
@@ -78,6 +79,20 @@ export class EngineCluster extends StoreCluster {
       return raftNode;
     });
     await super.start(...nodes).finally(() => spy.mockRestore());
+  }
+
+  /** Starts a new node, and resolves once it is a member. */
+  async addMember(id: string, settings: NodeSettings): Promise<ClusterNode> {
+    const node = this.createJoiningNode(id);
+    this.#settings.set(node, settings);
+    await this.start(node);
+    const { cluster } = (this.leader as ClusterNode).runningStore;
+    await this.runUntil(() => cluster.status.applicants.length === 1);
+    await this.scheduler.complete(
+      cluster.changeMembers({ kind: 'add', node: node.id, replaces: null, expected: null }),
+    );
+    await this.runUntil(() => node.runningStore.ready);
+    return node;
   }
 
   /** `whileStopped` can change the node's disk. */

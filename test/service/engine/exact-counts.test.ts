@@ -302,10 +302,6 @@ test.each(states)("a small tenant's service map is exact beside a large tenant (
     if (batch === 0) await cluster.send(node, calls, { tenant: 'small' });
   }
   await cluster.runUntilDone(() => cluster.listStates(node)[20] === state);
-  // The store then has more spans than an exact map allows, but the small tenant does not.
-  const { exactMapSpansMax } = limits;
-  Object.assign(limits, { exactMapSpansMax: 1_000 });
-  onTestFinished(() => void Object.assign(limits, { exactMapSpansMax }));
   const { statistics } = node.runningStore.getScopedReadApi({ services: null, tenants: new Set(['small']) });
   const { result } = await cluster.scheduler.complete(
     statistics.readServiceMap('stale', lastHour, { at: null, hops: 1 }),
