@@ -7,6 +7,7 @@ import { realpathSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
+import { noFastApiCallsFlag } from './src/platform/real/fast-api-calls.ts';
 import { hangTimeoutMs } from './test/support/timeouts.ts';
 import { listDeepFiles, deepOnlyFiles } from './test/tooling/deep-files.ts';
 import { separateSuites } from './test/tooling/test-files.ts';
@@ -36,6 +37,7 @@ export default defineConfig({
   test: {
     // One more worker than there are cores, because many tests wait for an election, a deadline or the disk.
     maxWorkers: availableParallelism() + 1,
+    execArgv: [noFastApiCallsFlag],
     // Reports show only the first line of a failure, so that line must include the actual value.
     chaiConfig: { truncateThreshold: 400 },
     projects: [

@@ -17,6 +17,7 @@ if (process.platform === 'win32') {
 
 async function run(): Promise<void> {
   if (process.pid === 1) (await import('./init-signals.ts')).handleEarlySignals();
+  (await import('../platform/real/fast-api-calls.ts')).disableFastApiCalls();
   // A program that starts local nodes gives them an IPC channel (dev/local-process.ts). The channel closes when
   // that program exits, even after `kill -9`, and the nodes then stop. This applies only if STOPS_WITH_PARENT is set,
   // because process managers also provide a channel, and their nodes must outlive them.

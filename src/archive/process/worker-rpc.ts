@@ -12,6 +12,7 @@ import {
 } from '../../common/archive-faults.ts';
 import { type ErrorCode, toError, QuorateError } from '../../common/errors.ts';
 import { PendingRequestTable } from '../../platform/pending-requests.ts';
+import { noFastApiCallsFlag } from '../../platform/real/fast-api-calls.ts';
 import { closeInheritedFiles } from './inherited-files.ts';
 
 type MessageToWorker<Request> =
@@ -104,7 +105,7 @@ export class WorkerClient<Request, Source = never> {
     const { entryPoint, getArgs, nodeFlags } = this.#options;
     const child = fork(entryPoint, getArgs(), {
       serialization: 'advanced',
-      execArgv: [...heapFlags, ...nodeFlags],
+      execArgv: [noFastApiCallsFlag, ...heapFlags, ...nodeFlags],
     });
     child.on('message', (message: MessageFromWorker<Source>) => this.#receive(child, message));
     const onLost = (reason: string): void => {

@@ -13,6 +13,7 @@ import { ConfigError, defineSettings } from '../../../config/settings.ts';
 import { verifyWorkerUrl } from '../../../common/program-files.ts';
 import { DiskError } from '../../../platform/disk-error.ts';
 import { withDirectoryCopy } from '../../../platform/real/directory-copy.ts';
+import { noFastApiCallsFlag } from '../../../platform/real/fast-api-calls.ts';
 import { checkLevelFiles, measureLevelStore } from '../../../platform/real/level-files.ts';
 import { localStoreNames } from '../../../replication/ap/local-log.ts';
 import type { Finding } from '../../../store/finding.ts';
@@ -126,7 +127,10 @@ async function checkContents(
   const findings: Finding[] = [];
   let summary: VerifiedDirectory | null = null;
   let failure: string | null = null;
-  const child = fork(verifyWorkerUrl, [copyDir], { stdio: ['ignore', 'ignore', 'pipe', 'ipc'] });
+  const child = fork(verifyWorkerUrl, [copyDir], {
+    execArgv: [...process.execArgv, noFastApiCallsFlag],
+    stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+  });
   let stderr = '';
   child.stderr?.setEncoding('utf8').on('data', (text: string) => (stderr += text));
   child.on('message', (message: WorkerMessage) => {
