@@ -95,6 +95,12 @@ describe.each(['node', 'gateway'])('on a %s', (target) => {
     expect(await read(path)).toMatchObject({ status: 200, partial: 'expired' });
   });
 
+  test('an export is aborted only if its range starts before the expired entries arrived', async () => {
+    const path = '/api/v1/export/spans?from=FROM&to=TO';
+    await expect(read(path, trimmedMs - 1, 'text/csv')).rejects.toThrow();
+    expect(await read(path, trimmedMs, 'text/csv')).toMatchObject({ status: 200, partial: null });
+  });
+
   test('a TraceQL metric from rollups has a message for Grafana', async () => {
     overrideLimit('countedBytesMax', -1);
     expect((await read(metricPaths[1] ?? '')).body).toMatch(/"status":"PARTIAL","message":"[^"]*expired/);
