@@ -21,7 +21,11 @@ export interface ReducedScope {
 }
 
 /** Returns the KeyValue messages that have one of the keys. */
-function selectAttributes(bytes: Uint8Array, ranges: AttributeRanges, keys: readonly Buffer[]): Uint8Array[] {
+export function selectAttributes(
+  bytes: Uint8Array,
+  ranges: Omit<AttributeRanges, 'add'>,
+  keys: readonly Buffer[],
+): Uint8Array[] {
   const attributes: Uint8Array[] = [];
   for (let index = 0; index < ranges.length; index += 1) {
     const start = ranges.start[index] as number;

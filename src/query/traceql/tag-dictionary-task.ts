@@ -43,8 +43,9 @@ export interface DictionaryTags {
 }
 
 /** Where a run has the tags of a subject. */
-interface TagSource {
-  readonly readScope: (scope: BlockScope) => readonly Scalar[];
+export interface TagSource {
+  /** Null if scopes have no tags. */
+  readonly readScope: ((scope: BlockScope) => readonly Scalar[]) | null;
   /** Null if only scopes have tags. */
   readonly column: string | null;
   readonly readItem: (item: Buffer) => readonly Scalar[];
@@ -58,8 +59,8 @@ const noBytes = new Uint8Array(0);
 const emptyScope: BlockScope = { resourceBytes: noBytes, scopeBytes: noBytes };
 
 /** Returns null if the runs have no dictionary for the subject. */
-function findSource(subject: TagSubject): TagSource | null {
-  const base = { readScope: () => [], column: null, readItem: () => [], requiredName: null, overridesScope: false };
+export function findSource(subject: TagSubject): TagSource | null {
+  const base = { readScope: null, column: null, readItem: () => [], requiredName: null, overridesScope: false };
   if (subject.kind === 'names') return { ...base, column: runColumns.nameSets, readItem: (item) => [item.toString()] };
   const { field } = subject;
   if (isTraceLevelField(field) || getEventOrLinkLevel(field) === 'link') return null;
@@ -89,7 +90,7 @@ function findSource(subject: TagSubject): TagSource | null {
       return { ...base, column, readItem, requiredName: qualifyName('event', name) };
     default:
       return {
-        readScope: level === '' ? readResource : base.readScope,
+        readScope: level === '' ? readResource : null,
         column,
         readItem: (item) => decodeLastValue(readFieldValues(item, attributesTag)),
         requiredName: qualifyName('span', name),
@@ -99,7 +100,7 @@ function findSource(subject: TagSubject): TagSource | null {
 }
 
 /** Takes the KeyValue messages of one key, of which the last wins. This is much faster than decoding their span. */
-function decodeLastValue(attributes: readonly Uint8Array[]): readonly Scalar[] {
+export function decodeLastValue(attributes: readonly Uint8Array[]): readonly Scalar[] {
   const attribute = attributes.at(-1);
   return attribute === undefined ? [] : toElements(toTraceqlValue(decodeStoredAttribute(attribute)));
 }
@@ -164,7 +165,7 @@ class DictionaryReader {
   }
 
   readonly #describeScope = (scope: BlockScope): TagHolder | null =>
-    this.#visibility.allowsScope(scope) ? { tags: this.#source.readScope(scope), isListed: false } : null;
+    this.#visibility.allowsScope(scope) ? { tags: this.#source.readScope?.(scope) ?? [], isListed: false } : null;
 
   readonly #describeItem = (item: string): TagHolder => ({
     tags: this.#source.readItem(Buffer.from(item, 'latin1')),

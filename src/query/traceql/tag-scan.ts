@@ -2,9 +2,10 @@
  * The scan behind the lists of tag names and tag values. A *tag* is a qualified name or a value.
  *
  * It covers every run completely: from its dictionaries if there is no condition, and otherwise from its columns. All
- * other blocks cost much more per span, so it reads a sample of them, newest first.
+ * other blocks cost much more per span, so it reads a sample of them, newest first. Where it can, it first compares
+ * their candidates with the values that it has, and scans them only if one is new.
  */
-import { nsPerMs } from '../../common/units.ts';
+import { MiB, nsPerMs } from '../../common/units.ts';
 import { runWaitingJob } from '../../platform/waiting-job.ts';
 import type { EntryRange } from '../../store/packs/pack-format.ts';
 import type { SpanCondition } from '../language/query.ts';
@@ -16,6 +17,7 @@ import { SpanScan, type SpanScanOptions } from '../scan/span-scan.ts';
 import type { SpanSink } from '../scan/span-sink.ts';
 import type { TimeRangeNs } from '../time/time-range.ts';
 import { type Scalar, toValueKey } from './ast.ts';
+import { areAllCandidatesKnown } from './tag-candidates.ts';
 import { tagDictionaryTask, type TagSubject } from './tag-dictionary-task.ts';
 
 /** Ignores further tags once it is full. */
@@ -77,6 +79,8 @@ export function extendToWindows(time: TimeRangeNs, view: ReadView): TimeRangeNs 
 export class DictionaryCoverage {
   /** The number of spans whose tags are in the set. */
   spanCount = 0;
+  /** The estimated size of the entries that belong to no run. */
+  unindexedBytes = 0;
   readonly #tags: TagSet;
   readonly #candidates = new Map<EntryRange, readonly Scalar[]>();
 
@@ -95,10 +99,13 @@ export class DictionaryCoverage {
     const runs = new Map<EntryRange, { readonly window: ViewWindow; inRangeCount: number }>();
     for (const window of windows.toSorted((a, b) => b.first - a.first)) {
       const isInRange = listStartRanges(window).every((range) => range.fromNs >= fromNs && range.toNs <= toNs);
+      let unindexedCount = countEntries(window);
       for (const run of listRuns(window).toReversed()) {
+        unindexedCount -= countCommonEntries(run, window);
         const item = runs.getOrInsertComputed(run, () => ({ window, inRangeCount: 0 }));
         if (isInRange) item.inRangeCount += countCommonEntries(run, window);
       }
+      if (unindexedCount > 0) this.unindexedBytes += (window.bytes * unindexedCount) / countEntries(window);
     }
     for (const logRuns of Map.groupBy(runs, ([, { window }]) => window.log).values())
       for (let start = 0; start < logRuns.length && !this.#tags.isFull; start += maxRunsPerTask) {
@@ -142,6 +149,8 @@ export interface TagScanRequest extends Pick<SpanScanOptions, 'contents' | 'visi
   readonly maxGroups: number;
   /** Whether the caller has all tags that it needs. */
   readonly isDone?: () => boolean;
+  /** Whether the caller can complete the tags from the summary of a window that the scan leaves unfinished. */
+  readonly hasSummary?: (window: ScanWindow) => Promise<boolean>;
 }
 
 export interface TagScanEnd {
@@ -157,15 +166,34 @@ export interface TagScanEnd {
  */
 export const minRepresentativeSpans = 100_000;
 const maxFruitlessGroups = 3;
+/** A sample covers only a small part of more unindexed bytes than this, so it cannot replace their summaries. */
+export const maxSampledBytes = 4 * MiB;
+
+/** Returns the number of consecutive groups without a new tag after which the sample ends. */
+async function choosePatience(
+  { maxGroups, hasSummary }: TagScanRequest,
+  coverage: DictionaryCoverage,
+  uncoveredWindows: readonly ScanWindow[],
+): Promise<number> {
+  if (coverage.spanCount < minRepresentativeSpans) return maxGroups;
+  if (hasSummary === undefined || coverage.unindexedBytes <= maxSampledBytes) return maxFruitlessGroups;
+  for (const window of uncoveredWindows) if (!(await hasSummary(window))) return maxFruitlessGroups;
+  return 0;
+}
 
 export async function scanTags(request: TagScanRequest, view: ReadView): Promise<TagScanEnd> {
-  const { condition, time, windows, subject, tags, sink, maxGroups, isDone, ...options } = request;
-  const scan = new SpanScan(view, condition, time, options);
+  const { condition, time, windows, subject, tags, sink, maxGroups, isDone, contents, visitedRecords } = request;
+  const scan = new SpanScan(view, condition, time, { contents: contents ?? 'joined', visitedRecords });
   const coverage = new DictionaryCoverage(tags);
   // Dictionaries lack what spans get from their log records.
   if (subject !== null && (await scan.findJoinedBlocks()) === null)
     await coverage.read(subject, windows, scan.dispatcher, view.deadlineMs);
-  const patience = coverage.spanCount >= minRepresentativeSpans ? maxFruitlessGroups : maxGroups;
+  const uncoveredWindows = windows.filter((window) => !coverage.coversWindow(window));
+  const patience = await choosePatience(request, coverage, uncoveredWindows);
+  // The hidden values of a restricted client would always count as new.
+  const canCheck = subject?.kind === 'values' && coverage.spanCount > 0 && !view.visibility.isRestricted;
+  const check = canCheck ? { field: subject.field, isKnown: tags.has, dispatcher: scan.dispatcher } : null;
+  let checksCandidates = canCheck;
   const remainingWindows = new Set<ViewWindow>();
   let groupCount = 0;
   let fruitlessCount = 0;
@@ -182,7 +210,11 @@ export async function scanTags(request: TagScanRequest, view: ReadView): Promise
     }
     const { size } = tags;
     const wave = groups.slice(0, countAllowedGroups());
-    const count = await runWaitingJob(view.executor, scan.visitWave(wave, sink, view.deadlineMs));
+    const checked = wave.slice(0, maxFruitlessGroups);
+    checksCandidates &&= check !== null && (await areAllCandidatesKnown(checked, check, view));
+    const count = checksCandidates
+      ? checked.length
+      : await runWaitingJob(view.executor, scan.visitWave(wave, sink, view.deadlineMs));
     groupCount += count;
     fruitlessCount = tags.size > size ? 0 : fruitlessCount + count;
     return count;
@@ -191,12 +223,12 @@ export async function scanTags(request: TagScanRequest, view: ReadView): Promise
   const rest = await runScanLoop({
     scan: {
       get waveSize() {
-        return Math.min(scan.waveSize, Math.max(1, countAllowedGroups()));
+        return Math.min(checksCandidates ? maxFruitlessGroups : scan.waveSize, Math.max(1, countAllowedGroups()));
       },
       findCandidates,
     },
     grouping: 'read',
-    windows: windows.filter((window) => !coverage.coversWindow(window)),
+    windows: uncoveredWindows,
     getBoundNs: ({ boundNs }) => boundNs,
     runs: runs && skipCoveredRuns(runs, coverage),
     visitWave,

@@ -5,16 +5,19 @@ import { type Attributes, type DecodedSpan, decodeTrace } from '../../../src/otl
 import { attributesTag, keyTag, textTag, valueTag } from '../../../src/otlp/span-tags.ts';
 import { everySpan } from '../../../src/query/language/query.ts';
 import { RunSession } from '../../../src/query/tasks/run-session.ts';
+import { ScanSession } from '../../../src/query/tasks/scan-session.ts';
 import type { TimeRangeNs } from '../../../src/query/time/time-range.ts';
 import { type Scalar, toValueKey } from '../../../src/query/traceql/ast.ts';
 import { createContextExpander, evaluateExpression, toElements } from '../../../src/query/traceql/evaluate.ts';
 import { parseIncompleteQuery } from '../../../src/query/traceql/incomplete-query.ts';
 import { parseField } from '../../../src/query/traceql/parse-expression.ts';
 import { listTagNames } from '../../../src/query/traceql/tag-names.ts';
-import { DictionaryCoverage, minRepresentativeSpans } from '../../../src/query/traceql/tag-scan.ts';
+import { DictionaryCoverage, maxSampledBytes, minRepresentativeSpans } from '../../../src/query/traceql/tag-scan.ts';
 import { listTagValues } from '../../../src/query/traceql/tag-values.ts';
 import { toExactCondition } from '../../../src/query/traceql/translate.ts';
 import type { SearchOptions } from '../../../src/query/search/search.ts';
+import { Packer } from '../../../src/replication/maintenance/packer.ts';
+import { SegmentBuilder } from '../../../src/replication/maintenance/segment-builder.ts';
 import { RunIndexer } from '../../../src/replication/maintenance/run-indexer.ts';
 import { encodeSpanFields, encodeSpansAsExport } from '../../otlp/bytes.ts';
 import type { NaiveSpan } from '../../query/naive-search.ts';
@@ -29,6 +32,10 @@ interface ListOptions {
   readonly q?: string;
   readonly limit?: number;
 }
+
+const encodeValue = (text: string): Uint8Array => bytesField(valueTag >> 3, bytesField(textTag >> 3, text));
+const encodeKey = (text: string): Uint8Array => bytesField(keyTag >> 3, text);
+const encodeAttribute = (...parts: Uint8Array[]): Uint8Array => bytesField(attributesTag >> 3, Buffer.concat(parts));
 
 const linkTarget = { traceId: toTraceId(0), spanId: toSpanId(0) };
 
@@ -212,12 +219,15 @@ describe('where runs cover the range', () => {
 
   test('attributes with an unusual encoding are listed', async () => {
     const { write, waitUntilIndexed, listNames, listValues } = await launch();
-    const value = (text: string): Uint8Array => bytesField(valueTag >> 3, bytesField(textTag >> 3, text));
-    const key = (text: string): Uint8Array => bytesField(keyTag >> 3, text);
-    const attribute = (...parts: Uint8Array[]): Uint8Array => bytesField(attributesTag >> 3, Buffer.concat(parts));
-    await write(encodeSpansAsExport(encodeSpanFields(attribute(key('color'), value('red')))));
-    await write(encodeSpansAsExport(encodeSpanFields(attribute(key('lost'), key('color'), value('blue')))));
-    await write(encodeSpansAsExport(encodeSpanFields(attribute(key('lost'), key('size'), value('XL')))));
+    await write(encodeSpansAsExport(encodeSpanFields(encodeAttribute(encodeKey('color'), encodeValue('red')))));
+    await write(
+      encodeSpansAsExport(
+        encodeSpanFields(encodeAttribute(encodeKey('lost'), encodeKey('color'), encodeValue('blue'))),
+      ),
+    );
+    await write(
+      encodeSpansAsExport(encodeSpanFields(encodeAttribute(encodeKey('lost'), encodeKey('size'), encodeValue('XL')))),
+    );
     await waitUntilIndexed();
     const time = { fromNs: 0n, toNs: 2n ** 63n };
     const names = await listNames({ time });
@@ -228,11 +238,29 @@ describe('where runs cover the range', () => {
 });
 
 describe('outside runs', () => {
-  /** The oldest of eight packs outside runs has an event attribute that no other span has. */
-  async function launchWithTail() {
+  async function launchWithoutIndexer() {
     const store = await launchIndexed();
     const poll = vi.spyOn(RunIndexer.prototype, 'poll').mockReturnValue();
+    const visit = vi.spyOn(ScanSession.prototype, 'visit');
     onTestFinished(() => poll.mockRestore());
+    onTestFinished(() => visit.mockRestore());
+    return { ...store, visit };
+  }
+
+  function pretendLargeStore(extraUnindexedBytes = 0): void {
+    const read = Reflect.get(DictionaryCoverage.prototype, 'read');
+    const spy = vi.spyOn(DictionaryCoverage.prototype, 'read');
+    onTestFinished(() => spy.mockRestore());
+    spy.mockImplementation(function (this: DictionaryCoverage, ...parameters) {
+      this.spanCount = minRepresentativeSpans;
+      this.unindexedBytes = extraUnindexedBytes;
+      return read.apply(this, parameters);
+    });
+  }
+
+  /** The oldest of eight packs outside runs has an event attribute that no other span has. */
+  async function launchWithTail() {
+    const store = await launchWithoutIndexer();
     const events = [{ name: 'retry', attributes: toKeyValues({ rare: 1 }) }];
     await store.write(encodeNaiveSpans([{ ...createSpan(100, { tier: 'tin' }, 50), events }]));
     for (const trace of listNumbers(24, 101))
@@ -248,16 +276,88 @@ describe('outside runs', () => {
 
   test('a large store ends its sample once it adds no values, and still lists all names', async () => {
     const { spans, gaps, listNames, listValues } = await launchWithTail();
-    const read = Reflect.get(DictionaryCoverage.prototype, 'read');
-    const spy = vi.spyOn(DictionaryCoverage.prototype, 'read');
-    onTestFinished(() => spy.mockRestore());
-    spy.mockImplementation(function (this: DictionaryCoverage, ...parameters) {
-      this.spanCount = minRepresentativeSpans;
-      return read.apply(this, parameters);
-    });
+    pretendLargeStore();
     expect(await listNames()).toEqual(listExpectedNames(spans));
     expect(gaps).toEqual([]);
     expect(await listValues('span.tier')).toEqual(toKeys(['gold']));
     expect(gaps).toEqual(['sample']);
+  });
+
+  test.each(['blocks', 'packs'])('recent %s are scanned only if they have a new value', async (form) => {
+    const { spans, visit, write, listValues } = await launchWithoutIndexer();
+    const prepare = vi.spyOn(SegmentBuilder.prototype, 'poll');
+    const pack = vi.spyOn(Packer.prototype, 'poll');
+    for (const spy of [prepare, pack]) {
+      onTestFinished(() => spy.mockRestore());
+      if (form === 'blocks') spy.mockReturnValue();
+    }
+    const time = { fromNs: 0n, toNs: lastHour.toNs };
+    const names = fields.filter((name) => !['link.why', 'event:name', 'instrumentation:name', '.tag'].includes(name));
+    const expectValues = async (name: string): Promise<void> =>
+      expect(await listValues(name, { time }), name).toEqual(listExpectedValues(spans, name));
+    for (const trace of listNumbers(12))
+      await write(encodeNaiveSpans([{ ...createTaggedSpan(trace), traceId: toTraceId(200 + trace) }]));
+    for (const name of names) await expectValues(name);
+    expect(visit).not.toHaveBeenCalled();
+    // A scan converts blocks, so each field needs new ones.
+    for (const [position, name] of names.entries()) {
+      const [before, ...after] = listNumbers(4, 300 + 4 * position).map((trace) => createSpan(trace, {}, 50));
+      await write(encodeNaiveSpans([before as NaiveSpan, createTaggedSpan(49 + position)]));
+      for (const span of after) await write(encodeNaiveSpans([span]));
+      await expectValues(name);
+    }
+    expect(visit).toHaveBeenCalled();
+  });
+
+  test('a new value is not listed if its span is hidden, deleted or outside the range', async () => {
+    const { cluster, node, write, listValues } = await launchWithoutIndexer();
+    await write(encodeNaiveSpans([{ ...createTaggedSpan(50), attributes: toKeyValues({ tier: 'tin' }) }]));
+    const time = { fromNs: 0n, toNs: lastHour.toNs };
+    const earlier = { fromNs: 0n, toNs: lastHour.fromNs + 49n * nsPerMinute };
+    expect(await listValues('span.tier', { time })).toEqual(toKeys(['gold', 'tin']));
+    expect(await listValues('span.tier', { time, services: ['shop'] })).toEqual(toKeys(['gold']));
+    expect(await listValues('span.tier', { time: earlier })).toEqual(toKeys(['gold']));
+    cluster.suspendPurges();
+    await cluster.deleteTraces(node, [toTraceId(50)]);
+    expect(await listValues('span.tier', { time })).toEqual(toKeys(['gold']));
+  });
+
+  test('a new value with an unusual encoding is found', async () => {
+    const { write, listValues } = await launchWithoutIndexer();
+    await write(
+      encodeSpansAsExport(encodeSpanFields(encodeAttribute(encodeKey('lost'), encodeKey('tier'), encodeValue('tin')))),
+    );
+    expect(await listValues('span.tier', { time: { fromNs: 0n, toNs: 2n ** 63n } })).toEqual(toKeys(['gold', 'tin']));
+  });
+
+  test('with a backlog that a sample cannot cover, only new names cause a scan', async () => {
+    const { spans, gaps, visit, write, listNames } = await launchWithoutIndexer();
+    pretendLargeStore(maxSampledBytes);
+    await write(encodeNaiveSpans([createSpan(100, { tier: 'tin' }, 50)]));
+    expect(await listNames()).toEqual(listExpectedNames(spans));
+    expect(visit).not.toHaveBeenCalled();
+    await write(encodeNaiveSpans([createTaggedSpan(50)]));
+    expect(await listNames()).toEqual(listExpectedNames(spans));
+    expect(gaps).toEqual([]);
+  });
+
+  test('with such a backlog, names are still sampled where the summaries would reveal hidden ones', async () => {
+    const { cluster, node, write, listNames } = await launchWithoutIndexer();
+    pretendLargeStore(maxSampledBytes);
+    await write(encodeNaiveSpans([49, 50].map(createTaggedSpan)));
+    const listNewNames = async (options: ListOptions): Promise<string[]> =>
+      (await listNames(options)).filter((name) => /event\.(49|50)$/.test(name));
+    expect(await listNewNames({ services: ['till'] })).toEqual(['event event.49']);
+    cluster.suspendPurges();
+    await cluster.deleteTraces(node, [toTraceId(49)]);
+    expect(await listNewNames({})).toEqual(['event event.50']);
+  });
+
+  test('with a small backlog, a known name is found at a new level', async () => {
+    const { write, listNames } = await launchWithoutIndexer();
+    pretendLargeStore();
+    const events = [{ name: 'retry', attributes: toKeyValues({ tier: 'tin' }) }];
+    await write(encodeNaiveSpans([{ ...createSpan(100, {}, 50), events }]));
+    expect(await listNames()).toContain('event tier');
   });
 });
