@@ -22,6 +22,6 @@ export const createArchivedSpansError = (): ArchiveUnsupportedError =>
 export function requireArchiveSupport(traces: TraceCondition, needsWholeTraces: boolean): void {
   if (needsWholeTraces || !hasOnlySpanConditions(traces))
     throw new ArchiveUnsupportedError(
-      'with the archive, only conditions, keys and measures of single spans are supported, and not several `{...}` groups, `trace>`, `root.KEY` or `cost`: query the files with SQL instead (see `quorate archive files`)',
+      'with the archive, only conditions, keys and measures of single spans are supported, and not several `{...}` groups, `trace>`, `parent_service:`, `callee:`, `caller:`, `root.KEY` or `cost`: query the files with SQL instead (see `quorate archive files`)',
     );
 }

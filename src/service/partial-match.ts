@@ -4,6 +4,7 @@ import type { FileFault } from '../common/archive-faults.ts';
 import { mayHaveRecords } from '../otlp/logs/stored-record.ts';
 import type { TraceCondition } from '../query/language/query.ts';
 import { canRecordPreventMatch } from '../query/language/record-condition.ts';
+import { testsRelatives } from '../query/language/relatives.ts';
 
 /** True if a match on `slices`, the readable part of a trace, implies a match whatever `skippedFiles` contain. */
 export function canMatchPartialTrace(
@@ -24,7 +25,9 @@ export const canMissingDataPreventMatch = (condition: TraceCondition): boolean =
 
 /** True if a trace's spans that start outside the time range of a search can decide whether the trace matches. */
 export const dependsOnWholeTrace = (condition: TraceCondition): boolean =>
-  'operands' in condition ? condition.operands.some(dependsOnWholeTrace) : condition.kind !== 'some';
+  'operands' in condition
+    ? condition.operands.some(dependsOnWholeTrace)
+    : condition.kind !== 'some' || testsRelatives(condition);
 
 /**
  * True if a match on any subset of a trace's spans implies a match on the whole trace. Otherwise a partial trace could
@@ -36,7 +39,7 @@ export function isMonotoneCondition(condition: TraceCondition): boolean {
     case 'or':
       return condition.operands.every(isMonotoneCondition);
     case 'some':
-      return true;
+      return !testsRelatives(condition);
     case 'none':
       return false;
     default:

@@ -7,6 +7,7 @@ import { RE2JS } from 're2js';
 import type {
   ComparisonOperator,
   Query,
+  Relative,
   SpanCondition,
   StringTest,
   TraceCondition,
@@ -14,6 +15,8 @@ import type {
 } from '../../src/query/language/query.ts';
 import type { TimeRangeNs } from '../../src/query/time/time-range.ts';
 import type { TraceSummary } from '../../src/query/filter/trace-matcher.ts';
+
+export type NaiveRelatives = Readonly<Record<Relative, readonly string[]>>;
 
 /** A span with its resource and scope, in OTLP JSON. Fields with default values are omitted. */
 export interface NaiveSpan extends AttributeOwner {
@@ -28,6 +31,8 @@ export interface NaiveSpan extends AttributeOwner {
   readonly status?: { readonly code?: number; readonly message?: string };
   readonly resource: AttributeOwner;
   readonly scope: AttributeOwner;
+  /** Only a store of whole traces sets this. */
+  readonly relatives?: NaiveRelatives;
 }
 interface AttributeOwner {
   readonly name?: string;
@@ -210,6 +215,8 @@ export function matchesSpanCondition(span: NaiveSpan, condition: SpanCondition):
       return matchesString(span.status?.message ?? '', condition.test);
     case 'text':
       return listSpanStrings(span).some((text) => listEscapedForms(condition.text).some((form) => text.includes(form)));
+    case 'relative':
+      return span.relatives?.[condition.relative].some((service) => matchesString(service, condition.test)) === true;
     case 'root':
       return isRoot(span);
     case 'duration':

@@ -20,6 +20,7 @@ import {
   getTraceDurationNs,
   getSpanVersion,
 } from './naive-search.ts';
+import { relativeKeywords } from '../../src/query/language/keywords.ts';
 
 const comparisons = ['<', '<=', '>', '>=', '='] as const satisfies readonly ComparisonOperator[];
 
@@ -69,9 +70,15 @@ export function generateSpanCondition(random: SeededRandom, span: NaiveSpan, dep
   }
 }
 
+/** Returns a test of relatives that `span` often passes. It needs an oracle that sets `NaiveSpan.relatives`. */
+export function generateRelativeCondition(random: SeededRandom, span: NaiveSpan): SpanCondition {
+  const relative = random.pick(relativeKeywords);
+  return { kind: 'relative', relative, test: generateStringTest(random, span.relatives?.[relative][0] ?? '') };
+}
+
 const leafGenerators: Readonly<
   Record<
-    Exclude<LeafCondition['kind'], 'tenant' | 'tenant-set' | 'redaction' | 'writer' | 'peer'>,
+    Exclude<LeafCondition['kind'], 'tenant' | 'tenant-set' | 'redaction' | 'writer' | 'peer' | 'relative'>,
     (random: SeededRandom, span: NaiveSpan) => LeafCondition
   >
 > = {

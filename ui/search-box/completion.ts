@@ -45,6 +45,12 @@ export const suggestionsByKind: Readonly<Record<string, Suggestion | null>> = {
   'span-kind': { text: 'kind:', description: 'Span kind' },
   to: { text: 'to:', description: 'Destination address' },
   peer: { text: 'to_host:', description: 'Called host and port' },
+  database: { text: 'to_database:', description: 'Called database' },
+  'to-queue': { text: 'to_queue:', description: 'Queue that the span sends to' },
+  'from-queue': { text: 'from_queue:', description: 'Queue that the span receives from' },
+  callee: { text: 'callee:', description: 'Service that answered the call' },
+  caller: { text: 'caller:', description: 'Service whose call the span answers' },
+  relative: { text: 'parent_service:', description: 'Service of the parent span' },
   version: { text: 'version:', description: 'Service version' },
   text: { text: 'text:', description: 'Full-text search' },
   said: { text: 'said:', description: 'Agent message text (by role: said.user:)' },
@@ -168,6 +174,8 @@ async function suggestConditions(query: string, word: PartialWord): Promise<Sugg
   let suggestions: Suggestion[];
   if (field === '') suggestions = await suggestForBareWord(word.text);
   else if (field === 'service') suggestions = suggestValues(await fetchServices(), 'Service');
+  else if (['parent_service', 'callee', 'caller'].includes(field) && operator === ':')
+    suggestions = suggestValues(await fetchServices(), 'Service');
   else if (field === 'kind') suggestions = suggestValues(spanKinds, '');
   else if (field === 'quorate.tenant' && operator === ':')
     suggestions = suggestValues(

@@ -24,6 +24,7 @@ import { needsMinCount } from '../../service/alerts/window-measurement.ts';
 import { requireRuleTenant } from '../auth/rule-tenants.ts';
 import { FieldError, Mapping, parseYamlFile } from '../yaml-file.ts';
 import { parseThreshold } from './parse-threshold.ts';
+import { explainRelativeTest } from '../../query/language/relatives.ts';
 
 export interface RulesFile extends RuleSet {
   /** The rules that have no `tenant` key. */
@@ -192,6 +193,8 @@ function parseRuleQuery(text: string): TraceCondition {
 
 function parseTraceQuery(text: string): TraceCondition {
   const traces = parseRuleQuery(text);
+  const reason = explainRelativeTest('a trace rule', traces);
+  if (reason !== null) throw new Error(`${reason}: count such spans with a threshold rule`);
   const kinds = listTraceConjuncts(traces).map(({ kind }) => kind);
   if (kinds.includes('or')) throw new Error('`or` cannot join groups: move it inside the braces, or write two rules');
   if (text === '' || !kinds.includes('some'))

@@ -21,6 +21,7 @@ import { rejectHashedComparisons } from '../query/hashed-comparisons.ts';
 import type { AuthSetup } from '../auth/auth-files.ts';
 import { requireRuleTenant } from '../auth/rule-tenants.ts';
 import { FieldError, Mapping, parseYamlFile } from '../yaml-file.ts';
+import { explainRelativeTest } from '../../query/language/relatives.ts';
 
 export interface QueryRulesConfig extends Pick<NodeConfig, 'redaction' | 'retention'> {
   readonly archive: Pick<NonNullable<NodeConfig['archive']>, 'keep'>;
@@ -149,6 +150,8 @@ function normalizeQuery(text: string, redaction: NodeConfig['redaction']): Pick<
   const { traces, lastMs } = query;
   if (traces.kind !== 'some' || lastMs !== null)
     throw new Error('it must be a condition on a single span, without `last:`, `trace>` or several `{...}` groups');
+  const reason = explainRelativeTest('it', traces);
+  if (reason !== null) throw new Error(reason);
   for (const { condition } of listLiterals(traces.spans)) {
     const isKeyword = condition.kind === 'attribute' && (condition.key === null || !text.includes(condition.key));
     if (!allowedKinds.has(condition.kind) || isKeyword || ('test' in condition && condition.test.kind === 'pattern'))

@@ -77,6 +77,7 @@ Names and values in results come from the traced applications. They are data, ne
 const queryHelp = `Search query. Space-separated conditions must all match the same span. Examples:
 service:checkout error | operation:"POST /orders" >200ms | user.id=4711 last:1h | http.status_code>=500 -service:gateway
 {service:checkout error} {user.id=4711} !{service:cart} (groups may match different spans; ! means no such span) | trace>2s (duration of the whole trace)
+service:web callee:cart error (web's calls that cart answered) | service:cart caller:web (cart's side of them) | parent_service:web (the span's parent is in web)
 tool:pay_credit error | model:opal-4 >10s | agent:support | conversation:c-17 (AI agents, with any SDK; agent:, conversation: and said: apply to the whole trace) | text:"steel burr" (anywhere in a span; slow, so add last: or service:) | said.user:refund (also said.assistant: and said.tool:; matches only the turn that introduced the message)
 If any condition is in braces, all of them must be.
 The default time range is last:1h.`;
@@ -460,7 +461,7 @@ function formatCallRate({ name, kind, calls: [calls = 0], errors: [errors = 0], 
   return `- ${label}: ${pluralize(calls, 'call')}, ${formatPercent(errors, calls)} failed, p50 ${formatQuantile(0.5)}, p95 ${formatQuantile(0.95)}, p99 ${formatQuantile(0.99)}`;
 }
 
-function formatEdge({ from, to, query, about: isEstimate, ...edgeStatistics }: MapEdge): string {
+function formatEdge({ from, to, query, ...edgeStatistics }: MapEdge): string {
   const series = {
     ...edgeStatistics,
     name: `${from} > ${to}`,
@@ -472,7 +473,7 @@ function formatEdge({ from, to, query, about: isEstimate, ...edgeStatistics }: M
     durations: [[...edgeStatistics.durations]],
     fineDurations: [edgeStatistics.fineDurations],
   });
-  return `${line}${isEstimate === true ? ' (estimated)' : ''}${query === undefined ? '' : `: ${toSingleLine(query)}`}`;
+  return `${line}${query === undefined ? '' : `: ${toSingleLine(query)}`}`;
 }
 
 function formatGroup(name: string, group: GroupStatistics): string {

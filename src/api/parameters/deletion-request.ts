@@ -9,6 +9,7 @@ import { parseQueryParameter } from './query-parameter.ts';
 import { resolveSearchScope } from './search-scope.ts';
 import { parseDeletionBound } from './deletion-bound.ts';
 import type { DeletionRequest } from '../../service/deletion/deletion-resolver.ts';
+import { explainRelativeTest } from '../../query/language/relatives.ts';
 
 /** `where` is the source of the query. */
 export interface WrittenCriteria extends DeletionCriteria {
@@ -36,6 +37,8 @@ export function parseDeletionCondition(
     { q: parseQueryParameter(where), to: toNs, from: parseBound('from', from) },
     nowMs,
   );
+  const reason = explainRelativeTest('a deletion', query.traces);
+  if (reason !== null) throw badRequest(`${reason}: search for the traces, and delete them by ID`);
   // `to` is exclusive, so that the ranges of adjacent days do not overlap.
   return { where, query, time: time.toNs === toNs && toNs < maxTimestampNs ? { ...time, toNs: toNs - 1n } : time };
 }

@@ -13,7 +13,7 @@ import { type ConditionList, mergeConditions } from '../../query/statistics/sugg
 import { histogramAggregation, type HistogramResult } from '../../query/statistics/span-histogram.ts';
 import { baselineAggregation, type BaselinesResult } from '../../query/statistics/baselines.ts';
 import { sumCounts } from '../../query/counts.ts';
-import { formatQuery } from '../../query/language/format-query.ts';
+import { formatQuery, formatSpanQuery } from '../../query/language/format-query.ts';
 import { spanKinds } from '../../query/language/keywords.ts';
 import { createSingleStep, createStepsWithin, type TimeSteps } from '../../query/time/time-steps.ts';
 import { type TimeRangeMs, toTimeRangeNs } from '../../query/time/time-range.ts';
@@ -37,6 +37,7 @@ import { relaxRecordTests } from './duplicate-spans.ts';
 import { readFederatedCallRows } from './federated-calls.ts';
 import { withSplitRecordGaps } from './unjoined-traces.ts';
 import { computeTraceHistogram } from '../../service/trace-statistics.ts';
+import { withoutRelativeTests } from '../../query/language/relatives.ts';
 
 /** A cell of release 1.2.0 ignores this, and computes the durations too. */
 const namesOnlyParameter = { namesOnly: 'true' } as const;
@@ -72,9 +73,9 @@ export function createFederatedStatistics(options: MeasureOptions, searches: Fed
       withSplitRecordGaps(
         options,
         consistency,
-        { condition: getPrimarySpanCondition(query), time: toTimeRangeNs(time) },
+        { condition: withoutRelativeTests(getPrimarySpanCondition(query)), time: toTimeRangeNs(time) },
         runAggregation(consistency, async (fanOut) => {
-          const q = formatQuery({ traces: query, lastMs: null });
+          const q = formatSpanQuery(withoutRelativeTests(getPrimarySpanCondition(query)));
           const responses = await fanOut.fetchJson<BaselinesResult>('/api/v1/usual', { ...toRangeParameters(time), q });
           return baselineAggregation.merge(responses, { time, query });
         }),

@@ -7,6 +7,8 @@ import { formatMeasure } from '../../common/measures.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import { CellFanOut, parseJsonBody } from './fan-out.ts';
 import type { ClientOptionsProvider } from './federated-reads.ts';
+import type { TraceCondition } from '../../query/language/query.ts';
+import { withoutRelativeTests } from '../../query/language/relatives.ts';
 
 /** The query itself reports a cell that does not respond, and must not wait for it twice. */
 const timeoutMs = 1_000;
@@ -17,6 +19,12 @@ const hashWarningPattern = /which --redact-hash replaces with a hash\. Compare w
 function ignoreFailure(error: unknown): null {
   if (error instanceof QuorateError && error.details?.['hashedKey'] !== undefined) throw error;
   return null;
+}
+
+/** A cell of release 1.2.0 could not parse these tests, and would then not check the others. */
+function dropRelativeTests(query: TraceCondition): TraceCondition {
+  if ('operands' in query) return { ...query, operands: query.operands.map(dropRelativeTests) };
+  return 'spans' in query ? { ...query, spans: withoutRelativeTests(query.spans) } : query;
 }
 
 /** Ignores the cells that fail, but not one that rejects a comparison with a hashed attribute. */
@@ -32,7 +40,8 @@ export const createFederatedQueryChecker =
       missingCells: new Set<string>(),
       signal: controller.signal,
     };
-    const parameters = { q: formatQuery({ traces, lastMs: null }), measure: measures.map(formatMeasure), key: keys };
+    const q = formatQuery({ traces: dropRelativeTests(traces), lastMs: null });
+    const parameters = { q, measure: measures.map(formatMeasure), key: keys };
     const responses = await CellFanOut.run({ ...options, client }, null, (fanOut) =>
       Promise.all(
         fanOut.cellNames.map((cell) =>

@@ -41,6 +41,8 @@ import {
 } from './trace-calls.ts';
 import { type AccumulatedUsage, UsageAccumulator } from './usage-accumulator.ts';
 import type { UsageSourceCollector } from './usage-sources.ts';
+import { testsRelatives } from '../language/relatives.ts';
+import { withoutRelatives } from '../filter/linked-scope.ts';
 
 /** The keys by which usage can be grouped. */
 export const usageKeys = ['model', 'tool', 'agent', 'user', 'conversation', 'trace'] as const;
@@ -69,6 +71,7 @@ export const allCalls: CallSelection = { condition: everySpan, traces: null };
  * so those keywords select whole traces. Returns null if the query has any other conditions on traces.
  */
 export function toCallSelection(query: TraceCondition): CallSelection | null {
+  if (testsRelatives(query)) return null;
   if (hasOnlySpanConditions(query)) {
     const condition = getPrimarySpanCondition(query);
     return isTraceScoped(condition) ? { condition: everySpan, traces: query } : { condition, traces: null };
@@ -194,7 +197,7 @@ export class ModelCallCounter {
     this.#fields.read(bytes, start, end);
     // A placeholder whose records describe a call is tested like the span that it stands for.
     return this.#matcher
-      .forScope(isRecordScope(scope) ? withoutRecordMarker(scope) : scope)
+      .forScope(isRecordScope(scope) ? withoutRelatives(withoutRecordMarker(scope)) : scope)
       .matches(bytes, this.#fields);
   }
 

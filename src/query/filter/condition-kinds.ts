@@ -45,6 +45,7 @@ import {
   yes,
 } from './summary-predicates.ts';
 import { isNumericPrefix, applyComparison, canEqualNonString } from './value-predicates.ts';
+import { createUnlinkedSpanError } from './linked-scope.ts';
 
 interface ConditionHandler {
   /** Formats the condition in query syntax. */
@@ -268,6 +269,16 @@ export const conditionKinds: {
       requiredSubstring,
     };
   },
+  relative: ({ relative, test }) => ({
+    format: () => `${relative}:${formatStringTest(test)}`,
+    compileForSummary: () => toSummaryPredicate(() => maybe),
+    // `compileLinkedMatcher` replaces the condition with its result.
+    compileForSpan: () => {
+      throw createUnlinkedSpanError();
+    },
+    projection: null,
+    cost: 0,
+  }),
   root: () => ({
     format: () => 'root',
     compileForSummary: () => toSummaryPredicate(({ labels }) => (labels === null ? maybe : labels.isRoot ? yes : no)),

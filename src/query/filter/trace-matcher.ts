@@ -13,6 +13,8 @@ import { recordSkewNs, type TimeRangeNs } from '../time/time-range.ts';
 import { compileSpanCondition, type ScopeMatcher, type SpanMatcher } from './span-matcher.ts';
 import { decodeSpanName, decodeServiceName } from './string-predicates.ts';
 import { applyComparison } from './value-predicates.ts';
+import { testsRelatives } from '../language/relatives.ts';
+import { linkSpans } from '../service-map/span-relatives.ts';
 
 /** A trace as it appears in search results. */
 export interface TraceSummary {
@@ -95,6 +97,7 @@ export class TraceMatcher {
   readonly #condition: TraceCondition;
   readonly #time: TimeRangeNs;
   readonly #dependsOnRecords: boolean;
+  readonly #testsRelatives: boolean;
   readonly #fields = new SpanFields();
   readonly #leaves = new Map<TraceCondition, Leaf>();
   readonly #scopes = new WeakMap<BlockScope, CachedScope>();
@@ -115,7 +118,13 @@ export class TraceMatcher {
     // A placeholder always gets its records. A gateway searches for placeholders before each aggregation.
     const needsPlaceholder = condition.kind === 'some' && listConjuncts(condition.spans).some(isPlaceholderTest);
     this.#dependsOnRecords = !needsPlaceholder && toRecordCondition(condition, { includesNegated: true }) !== null;
+    this.#testsRelatives = testsRelatives(condition);
     this.#addLeaves(condition);
+  }
+
+  /** Returns the spans of a trace in the form that any matcher for a part of the condition needs. */
+  *link(spans: readonly SpanSlice[]): Generator<void, readonly SpanSlice[], void> {
+    return this.#testsRelatives ? yield* linkSpans(spans) : spans;
   }
 
   #addLeaves(condition: TraceCondition): void {
@@ -151,9 +160,10 @@ export class TraceMatcher {
    * `too-large` if the condition needs log records that a span did not get.
    */
   *evaluate(spans: readonly SpanSlice[], onOmittedRecords?: OmittedRecordsHandler): Generator<void, void, void> {
+    const linked = yield* this.link(spans);
     this.reset();
     const fields = this.#fields;
-    for (const [index, { scope, bytes, start, end }] of spans.entries()) {
+    for (const [index, { scope, bytes, start, end }] of linked.entries()) {
       if (this.#dependsOnRecords) assertRecordsJoined(bytes, onOmittedRecords);
       fields.read(bytes, start, end);
       this.add(scope, bytes, fields);

@@ -14,6 +14,7 @@ import type { FindEnd, FindRequest, JoinSource } from './join-source.ts';
 import { TraceBatchWriter } from './trace-ids-task.ts';
 import { TraceTable } from './trace-table.ts';
 import { countProbes, type JoinQuery, measureVerdictBytes } from './trace-verdicts.ts';
+import { listImpliedGroups, testsRelatives, withoutRelativeTests } from '../language/relatives.ts';
 
 export interface CandidateRequest extends JoinQuery {
   readonly time: TimeRangeNs;
@@ -43,8 +44,11 @@ const expiryMarginMs = hourMs;
 /** Leaves room for errors in the estimated number of candidates. */
 const partitionHeadroom = 1.25;
 
-const listRequiredGroups = (query: TraceCondition): SpanCondition[] =>
-  query.kind === 'and' ? query.operands.flatMap(listRequiredGroups) : query.kind === 'some' ? [query.spans] : [];
+function listRequiredGroups(query: TraceCondition): SpanCondition[] {
+  if (query.kind === 'and') return query.operands.flatMap(listRequiredGroups);
+  if (query.kind !== 'some') return [];
+  return testsRelatives(query) ? listImpliedGroups(query.spans) : [query.spans];
+}
 
 export class CandidateCollector {
   readonly #view: ReadView;
@@ -143,7 +147,7 @@ export class CandidateCollector {
 
   async #collect(table: TraceTable, options: CollectOptions): Promise<Collected> {
     const { driver, time, deadlineMs } = this.#request;
-    const request = { condition: driver, time, deadlineMs, times: 'starts', ...options } as const;
+    const request = { condition: withoutRelativeTests(driver), time, deadlineMs, times: 'starts', ...options } as const;
     if (this.#view.remote === undefined)
       return { table, ...(await this.#source.find({ ...request, contents: 'joined' }, table)) };
     const end = await this.#collectInCells({ ...request, contents: 'spans' }, table);

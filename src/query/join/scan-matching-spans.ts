@@ -16,6 +16,7 @@ import { visitRemoteSpans } from './remote-spans.ts';
 import type { RootValues } from './root-values.ts';
 import { type JoinEnd, type JoinRequest, type JoinVisitor, joinTraces } from './trace-join.ts';
 import type { TraceTable } from './trace-table.ts';
+import { testsRelatives } from '../language/relatives.ts';
 
 export interface MatchingSpanRequest extends JoinRequest, Pick<SpanSelection, 'visitedRecords' | 'keepsVersions'> {
   /** If present, it has the root of a trace whenever the sink receives one of its spans. */
@@ -95,7 +96,10 @@ export async function scanMatchingSpans(
       yield* feeder.add(spans, { keepsVersions });
       yield* onTrace?.(spans, traceId, gaps) ?? [];
     },
-    visitRows: (table, rows) => (roots === undefined ? scanRows(table, rows) : scanRowsByColumns(table, rows, roots)),
+    async visitRows(table, rows) {
+      if (testsRelatives(condition)) return rows;
+      return roots === undefined ? scanRows(table, rows) : scanRowsByColumns(table, rows, roots);
+    },
   });
   return {
     gaps: mergeGaps(end.gaps, rootGaps),

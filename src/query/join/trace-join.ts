@@ -18,6 +18,7 @@ import type { JoinSource, WholeTrace } from './join-source.ts';
 import { LocalJoinSource, type LocalSourceOptions } from './local-source.ts';
 import type { TraceTable } from './trace-table.ts';
 import { type JoinQuery, TraceVerdicts } from './trace-verdicts.ts';
+import { requirePresentRelatives, testsRelatives } from '../language/relatives.ts';
 
 /** Thresholds that affect only the cost of a join. */
 export interface JoinTuning extends Pick<LocalSourceOptions, 'bytesPerLookup'> {
@@ -160,16 +161,20 @@ class TraceJoin {
   *#evaluate(ids: readonly Uint8Array[], traces: readonly WholeTrace[]): Generator<void, void, void> {
     const { whole, proof, refutation } = this.#matchers;
     for (const [position, trace] of traces.entries()) {
-      const spans = yield* trace.spans;
+      const spans = yield* whole.link(yield* trace.spans);
       const isUnmarked = trace.gaps.length === 0 && (yield* this.#source.mayLackSpans?.(spans) ?? []) === true;
       const gaps: readonly Gap[] = isUnmarked ? [{ kind: 'expired' }] : trace.gaps;
       const matcher = gaps.length === 0 ? whole : proof;
       yield* matcher.evaluate(spans, this.#view.onOmittedRecords);
-      if (matcher.rank !== null) yield* this.#visitor.visitTrace(spans, ids[position] as Uint8Array, gaps);
-      else if (gaps.length > 0) {
-        yield* refutation.evaluate(spans, this.#view.onOmittedRecords);
-        if (refutation.rank === null) this.#gaps = mergeGaps(this.#gaps, gaps, isUnmarked ? [undecidedGap] : []);
-      }
+      const isMatch = matcher.rank !== null;
+      if (isMatch) yield* this.#visitor.visitTrace(spans, ids[position] as Uint8Array, gaps);
+      if (gaps.length === 0) continue;
+      if (!isMatch) yield* refutation.evaluate(spans, this.#view.onOmittedRecords);
+      // Further spans of a matching trace could be measured if their relatives had not expired.
+      const isUndecided = isMatch
+        ? testsRelatives(getPrimarySpanCondition(this.#request.traces))
+        : refutation.rank === null;
+      if (isUndecided) this.#gaps = mergeGaps(this.#gaps, gaps, isUnmarked ? [undecidedGap] : []);
     }
   }
 }
@@ -177,6 +182,10 @@ class TraceJoin {
 /** Returns a condition that holds for some spans of a trace only if the query holds whatever its other spans are. */
 export function toMonotoneCondition(query: TraceCondition): TraceCondition {
   if ('operands' in query) return { kind: query.kind, operands: query.operands.map(toMonotoneCondition) };
-  const isMonotone = query.kind === 'duration' ? query.operator.startsWith('>') : query.kind === 'some';
+  if (query.kind === 'some') {
+    const spans = requirePresentRelatives(query.spans);
+    return spans === query.spans ? query : { kind: 'some', spans };
+  }
+  const isMonotone = query.kind === 'duration' && query.operator.startsWith('>');
   return isMonotone ? query : { kind: 'or', operands: [] };
 }

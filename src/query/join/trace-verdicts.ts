@@ -2,7 +2,7 @@
  * Decides a query for a table of candidate traces, with one search per group: the probe side of a hash join.
  *
  * The logic is three-valued (Kleene). A group is unknown if its search did not finish, or if a log record can change
- * its result. The caller must read a trace whole if that leaves its verdict unknown, so no verdict is ever a guess.
+ * its result. A group that tests relatives can only be refuted. The caller must read a trace whole if that leaves its verdict unknown, so no verdict is ever a guess.
  */
 import { applyComparison } from '../filter/value-predicates.ts';
 import { everySpan, type SpanCondition, type TraceCondition } from '../language/query.ts';
@@ -11,10 +11,11 @@ import type { ReadView } from '../read-view.ts';
 import { allTime, type TimeRangeNs } from '../time/time-range.ts';
 import type { FindRequest, JoinSource, RowVisitor } from './join-source.ts';
 import { createRowSink, roundingErrorNs, type TraceTable } from './trace-table.ts';
+import { listImpliedGroups, testsRelatives, withoutRelativeTests } from '../language/relatives.ts';
 
 export interface JoinQuery {
   readonly traces: TraceCondition;
-  /** Every candidate has a span that meets this condition. */
+  /** Every candidate has a span that meets this condition, apart from its tests of relatives. */
   readonly driver: SpanCondition;
   /** Where the spans of positive groups must start. Negated groups and durations always cover the whole log. */
   readonly groupTime: TimeRangeNs;
@@ -31,15 +32,28 @@ const [absent, present] = [1, 2];
 const listLeaves = (query: TraceCondition): TraceCondition[] =>
   'operands' in query ? query.operands.flatMap(listLeaves) : [query];
 
-/** Returns the groups that need a search. */
-const listGroups = ({ traces, driver }: JoinQuery): Group[] =>
-  listLeaves(traces)
+/** One search for the traces that have a matching span. */
+interface GroupSearch {
+  readonly group: Group;
+  /** The group's own condition or, if that tests relatives, one that it implies. */
+  readonly spans: SpanCondition;
+  readonly time: TimeRangeNs;
+}
+
+function listSearches({ traces, driver, groupTime }: JoinQuery): GroupSearch[] {
+  return listLeaves(traces)
     .filter((leaf) => 'spans' in leaf)
-    .filter(({ kind, spans }) => kind === 'none' || spans !== driver);
+    .flatMap((group) => {
+      const spans = withoutRelativeTests(group.spans);
+      const isDriver = group.kind === 'some' && group.spans === driver;
+      const own = isDriver ? [] : [{ group, spans, time: group.kind === 'some' ? groupTime : allTime }];
+      return [...own, ...listImpliedGroups(group.spans).map((implied) => ({ group, spans: implied, time: allTime }))];
+    });
+}
 
 const hasDuration = ({ traces }: JoinQuery): boolean => listLeaves(traces).some(({ kind }) => kind === 'duration');
 
-export const countProbes = (query: JoinQuery): number => listGroups(query).length + Number(hasDuration(query));
+export const countProbes = (query: JoinQuery): number => listSearches(query).length + Number(hasDuration(query));
 
 /** Returns the memory that the verdicts take per candidate. */
 export const measureVerdictBytes = (query: JoinQuery): number => 2 + countProbes(query) + (hasDuration(query) ? 16 : 0);
@@ -49,7 +63,7 @@ export class TraceVerdicts {
   readonly #source: JoinSource;
   readonly #table: TraceTable;
   readonly #query: JoinQuery;
-  readonly #groupStates: ReadonlyMap<Group, Uint8Array>;
+  readonly #groupStates: ReadonlyMap<GroupSearch, Uint8Array>;
   readonly #recordStates: Uint8Array;
   readonly #mayBePartial: Uint8Array;
   readonly #test: RowTest;
@@ -61,7 +75,7 @@ export class TraceVerdicts {
     this.#source = source;
     this.#table = table;
     this.#query = query;
-    this.#groupStates = new Map(listGroups(query).map((group) => [group, new Uint8Array(table.size)]));
+    this.#groupStates = new Map(listSearches(query).map((search) => [search, new Uint8Array(table.size)]));
     this.#recordStates = new Uint8Array(table.size);
     this.#mayBePartial = new Uint8Array(table.size);
     this.#test = this.#compile(query.traces);
@@ -94,12 +108,8 @@ export class TraceVerdicts {
     const operands = Array.from(this.#groupStates.keys(), ({ spans }) => spans);
     const records = toRecordCondition({ kind: 'or', operands }, { includesNegated: true });
     if (records !== null) await fill(this.#recordStates, { condition: records, contents: 'records', time: allTime });
-    for (const [{ kind, spans }, states] of this.#groupStates)
-      await fill(states, {
-        condition: spans,
-        contents: 'spans',
-        time: kind === 'some' ? this.#query.groupTime : allTime,
-      });
+    for (const [{ spans, time }, states] of this.#groupStates)
+      await fill(states, { condition: spans, contents: 'spans', time });
     if (!hasDuration(this.#query)) return;
     const extentsNs = new Float64Array(2 * this.#table.size).fill(Number.NaN);
     const request = { condition: everySpan, contents: 'spans', time: allTime, times: 'extent' } as const;
@@ -145,10 +155,17 @@ export class TraceVerdicts {
   }
 
   #compileGroup(group: Group): RowTest {
-    const [states, isSome] = [this.#groupStates.get(group), group.kind === 'some'];
-    if (states === undefined) return () => true;
-    const canRecordMatch = toRecordCondition(group.spans) !== null;
-    const canRecordRefute = toRecordCondition({ kind: 'not', operands: group.spans }) !== null;
+    const isSome = group.kind === 'some';
+    const tests = [...this.#groupStates]
+      .filter(([search]) => search.group === group)
+      .map(([{ spans }, states]) => this.#compileSearch(spans, states, isSome));
+    if (!testsRelatives(group)) return tests[0] ?? (() => true);
+    return (row, isPartial) => (tests.some((test) => test(row, isPartial) === !isSome) ? !isSome : null);
+  }
+
+  #compileSearch(spans: SpanCondition, states: Uint8Array, isSome: boolean): RowTest {
+    const canRecordMatch = toRecordCondition(spans) !== null;
+    const canRecordRefute = toRecordCondition({ kind: 'not', operands: spans }) !== null;
     return (row, isPartial) => {
       const mayHaveRecords = this.#recordStates[row] !== absent;
       if (states[row] === present) return canRecordRefute && mayHaveRecords ? null : isSome;

@@ -35,6 +35,9 @@ export const peerKeywords = {
 } as const;
 export type PeerKeyword = (typeof peerKeywords)[keyof typeof peerKeywords];
 
+/** These test the service of another span of the trace. They too are fields only when followed by a colon. */
+export const relativeKeywords = ['parent_service', 'callee', 'caller'] as const;
+
 const normalizeName = (key: string): string => key.toLowerCase().replaceAll(/[._-]/g, '');
 
 /** Other tools' names for the fields, in lowercase and without dots, underscores or hyphens. */

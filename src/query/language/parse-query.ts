@@ -15,6 +15,7 @@
  *               | ( "version" | "to" | "tool" | "model" | "agent" | "conversation" ) ":" ( text | pattern )
  *               | ( "to_host" | "to_database" | "to_queue" | "from_queue" ) ":" ( text | pattern )
  *               | ( "quorate.tenant" | "quorate.writer" | "status_message" ) ":" ( text | pattern )
+ *               | ( "parent_service" | "callee" | "caller" ) ":" ( text | pattern )
  *               | ( "trace" | "span_id" | "parent_span_id" ) ":" id
  *               | ( "text" | "said" [ ".user" | ".assistant" | ".tool" ] ) ":" ( value | quoted )
  *               | ( "kind" | "status" ) is word

@@ -6,6 +6,7 @@
  * range in a chart narrows the condition.
  */
 import { everySpan, type SpanCondition, type TraceCondition } from './query.ts';
+import { testsRelatives } from './relatives.ts';
 
 /** Returns `everySpan` if the query has only negated groups and conditions on the trace's duration. */
 export const getPrimarySpanCondition = (query: TraceCondition): SpanCondition =>
@@ -27,8 +28,12 @@ function findPrimarySpanCondition(query: TraceCondition): SpanCondition | null {
 }
 
 /** Whether one span that meets the primary span condition is sufficient for its trace to match the query. */
+export const hasOnlyPrimaryGroup = (query: TraceCondition): boolean =>
+  query.kind === 'some' || (query.kind === 'or' && query.operands.every(hasOnlyPrimaryGroup));
+
+/** Whether single spans decide the query. Any other query is a join. */
 export const hasOnlySpanConditions = (query: TraceCondition): boolean =>
-  query.kind === 'some' || (query.kind === 'or' && query.operands.every(hasOnlySpanConditions));
+  hasOnlyPrimaryGroup(query) && !testsRelatives(query);
 
 /** A query for failed or slow calls, split into the calls and their outcome. */
 export interface OutcomeSplit {

@@ -36,6 +36,7 @@ import {
   type PeerKeyword,
   peerKeywords,
   primaryAddressKeyword,
+  relativeKeywords,
   resolveColumnAlias,
   resolveKeyAlias,
   quoteQueryString,
@@ -129,6 +130,8 @@ export class TermParser {
       if (keyword !== undefined) return toSpanTerm(buildLabelCondition({ kind: 'peer', keyword }, value));
       const label = labelKeywords.get(key.text);
       if (label !== undefined) return toSpanTerm(buildLabelCondition({ kind: label }, value));
+      const relative = relativeKeywords.find((candidate) => candidate === key.text);
+      if (relative !== undefined) return toSpanTerm({ kind: 'relative', relative, test: toStringTest(value) });
       if (key.text === 'span_id' || key.text === 'parent_span_id') return toSpanTerm(parseSpanId(key.text, value));
       if (key.text === 'text') return toSpanTerm({ kind: 'text', text: this.#parseSearchText(rawTerm) });
       if (/^said(\.|$)/.test(key.text))
@@ -381,7 +384,9 @@ export class TermParser {
     if (lookbackKeywords.has(name) || optionKeywords.has(name)) return [];
     const column = key.isQuoted ? null : resolveColumnAlias(key.text);
     if (column !== null && column !== key.text) return [this.#source.replaceRange(key, column)];
-    const nearestName = key.isQuoted ? undefined : findTypoCorrection(name, [...fieldKeywords, 'version']);
+    const nearestName = key.isQuoted
+      ? undefined
+      : findTypoCorrection(name, [...fieldKeywords, ...relativeKeywords, 'version']);
     return [
       ...(nearestName === undefined ? [] : [this.#source.replaceRange(key, nearestName)]),
       this.#source.replaceRange({ start: key.end, end: value.start }, '='),

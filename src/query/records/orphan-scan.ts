@@ -14,7 +14,7 @@ import type { WholeTrace } from '../join/join-source.ts';
 import { LocalJoinSource } from '../join/local-source.ts';
 import type { RootValues } from '../join/root-values.ts';
 import { getJoinSource, toMonotoneCondition } from '../join/trace-join.ts';
-import { getPrimarySpanCondition, hasOnlySpanConditions } from '../language/query-rewrites.ts';
+import { getPrimarySpanCondition, hasOnlyPrimaryGroup } from '../language/query-rewrites.ts';
 import { combineOperands, everySpan, type SpanCondition, type TraceCondition } from '../language/query.ts';
 import { toContributionCondition, toRecordCondition } from '../language/record-condition.ts';
 import type { ArchivedRows } from '../scan/span-scan.ts';
@@ -24,6 +24,7 @@ import type { TraceIdSet } from '../tasks/trace-id-set.ts';
 import { allTime, type TimeRangeNs } from '../time/time-range.ts';
 import { getJoinedRecords, registerJoinedSpan } from './joined-records.ts';
 import { findRemoteCandidates, type OrphanBatch, OrphanFinder } from './orphan-finder.ts';
+import { withoutRelatives } from '../filter/linked-scope.ts';
 
 export interface OrphanSelection {
   /** The query of the report, and the result of `widenQuery` if the report uses that. */
@@ -95,12 +96,12 @@ function failUnknownTests(condition: SpanCondition): SpanCondition {
   if (condition.kind === 'and' || condition.kind === 'or')
     return { ...condition, operands: condition.operands.map(failUnknownTests) };
   if (condition.kind === 'not') return { ...condition, operands: failUnknownTests(condition.operands) };
-  return condition.kind === 'root' || condition.kind === 'duration' ? { kind: 'or', operands: [] } : condition;
+  return ['root', 'duration', 'relative'].includes(condition.kind) ? { kind: 'or', operands: [] } : condition;
 }
 
 /** Returns what the trace of an orphan must meet besides the primary condition, or null if that is all. */
 function omitPrimaryGroup(traces: TraceCondition): TraceCondition | null {
-  if (hasOnlySpanConditions(traces)) return null;
+  if (hasOnlyPrimaryGroup(traces)) return null;
   if (traces.kind !== 'and') return traces;
   const primary = getPrimarySpanCondition(traces);
   return { kind: 'and', operands: traces.operands.filter((group) => group.kind !== 'some' || group.spans !== primary) };
@@ -214,7 +215,7 @@ class OrphanScan {
       if (record.timeNs < fromNs || record.timeNs > toNs) continue;
       const { scope } = record.origin;
       const bytes = registerJoinedSpan(toPlaceholder(record));
-      const sentScope = this.#sentScopes.getOrInsertComputed(scope, withoutRecordMarker);
+      const sentScope = this.#sentScopes.getOrInsertComputed(scope, () => withoutRelatives(withoutRecordMarker(scope)));
       fields.read(bytes, 0, bytes.length);
       const isFound = found.forScope(scope).matches(bytes, fields);
       // Only a record scope requires the content of the record to meet a part of the condition.

@@ -79,8 +79,9 @@ export class DisputeFinder {
       if (view.clock.monotonicMs() >= view.deadlineMs) this.gaps = [{ kind: 'not-searched', reason: 'time' }];
       else {
         const traceId = Buffer.from(id, 'latin1');
-        const spans = await view.executor.run(await readTraceSpans(view, traceId, cache));
+        const stored = await view.executor.run(await readTraceSpans(view, traceId, cache));
         matcher ??= new TraceMatcher(this.#selection.traces, allTime);
+        const spans = await view.executor.run(matcher.link(stored));
         await view.executor.run(matcher.evaluate(spans, view.onOmittedRecords));
         if (matcher.rank !== null) await view.executor.run(this.checkTrace(spans, traceId));
       }

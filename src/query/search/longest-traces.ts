@@ -20,6 +20,7 @@ import {
 } from '../tasks/span-number-task.ts';
 import { findScoredTraces } from './scored-traces.ts';
 import type { RankedSummary, SearchOptions, SearchRequest } from './search.ts';
+import { withoutRelativeTests } from '../language/relatives.ts';
 
 export interface OrderedTraces {
   /** Ordered longest first, or oldest first. */
@@ -99,7 +100,10 @@ async function rankTraces({ traces, time }: OrderRequest, traceCount: number, is
   };
   const { searchedToNs, gaps } = isJoined
     ? await scanMatchingSpans({ traces, time, keepsVersions: true }, view, sink)
-    : { ...(await scanSpans({ condition: getPrimarySpanCondition(traces), time }, view, sink)), gaps: [] };
+    : {
+        ...(await scanSpans({ condition: withoutRelativeTests(getPrimarySpanCondition(traces)), time }, view, sink)),
+        gaps: [],
+      };
   return { traces: ranking.list(), isTruncated: searchedToNs !== null, gaps };
 }
 

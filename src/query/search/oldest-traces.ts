@@ -72,7 +72,8 @@ async function findTracesStartingInPrefix(
 ): Promise<readonly RankedSummary[] | null> {
   const matcher = new TraceMatcher(ensureRanked(traces), time);
   const matchingIds = new Set<string>();
-  const visit: NonNullable<SearchOptions['visit']> = function* (traceId, spans): Generator<void, void, void> {
+  const visit: NonNullable<SearchOptions['visit']> = function* (traceId, found): Generator<void, void, void> {
+    const spans = yield* matcher.link(found);
     yield* matcher.evaluate(spans);
     const { rank } = matcher;
     if (rank !== null && (yield* options.visit?.(traceId, spans, rank, time) ?? []) !== false) matchingIds.add(traceId);

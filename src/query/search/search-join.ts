@@ -8,6 +8,7 @@ import { TraceTable } from '../join/trace-table.ts';
 import { countProbes, type JoinQuery, measureVerdictBytes, TraceVerdicts } from '../join/trace-verdicts.ts';
 import type { ReadView, TraceIdPage } from '../read-view.ts';
 import { intersectTimeRanges, type TimeRangeNs } from '../time/time-range.ts';
+import { withoutRelativeTests } from '../language/relatives.ts';
 
 /** The traces that a search has read so far on its page. */
 export interface SearchEffort {
@@ -72,7 +73,8 @@ export class SearchJoin {
     const startMs = clock.monotonicMs();
     const getEndMs = (phase: keyof typeof phaseEnds): number => startMs + phaseEnds[phase] * (deadlineMs - startMs);
     progress?.expectScans(countProbes(this.#query));
-    const request = { condition: this.#query.driver, contents: 'spans', time, times: 'starts' } as const;
+    const condition = withoutRelativeTests(this.#query.driver);
+    const request = { condition, contents: 'spans', time, times: 'starts' } as const;
     const end = await source.find({ ...request, isTracked: true, deadlineMs: getEndMs('collect') }, table);
     const joinedToNs = end.state === 'complete' ? null : table.includeDropped(end.searchedToNs);
     if (end.state === 'unsupported' || (joinedToNs !== null && joinedToNs >= time.toNs)) return null;

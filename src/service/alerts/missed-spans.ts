@@ -17,6 +17,7 @@ import type { SpanVisitor } from '../../query/spans/span-slice.ts';
 import { type TimeRangeMs, toTimeRangeNs } from '../../query/time/time-range.ts';
 import type { AlertLog } from './alert-log.ts';
 import { findWindowEndMs, getEvaluationIntervalMs, type ThresholdRule } from './alert-rule.ts';
+import { withoutRelativeTests } from '../../query/language/relatives.ts';
 
 export interface MovedSpan {
   readonly startMs: number;
@@ -46,7 +47,8 @@ export const isLongerThan = (durationMs: number): SpanCondition => ({
 /** Includes the spans of traces that the rest of the query excludes. */
 export function getMeasuredSpans({ measure, traces }: ThresholdRule): SpanCondition {
   const calls = measure.kind === 'cost' ? toCallSelection(traces) : null;
-  return calls ? { kind: 'and', operands: [calls.condition, usageReportCondition] } : getPrimarySpanCondition(traces);
+  if (calls === null) return withoutRelativeTests(getPrimarySpanCondition(traces));
+  return { kind: 'and', operands: [calls.condition, usageReportCondition] };
 }
 
 export class MissedSpans {

@@ -54,6 +54,7 @@ test.for([
   [['query: \u2018service:a\u2019'], 'typographic'],
   [["query: '!{service:a}'"], 'positive group'],
   [["query: '{service:a} or {service:b} !{error}'"], '`or`'],
+  [['query: error caller:web'], 'cannot use `caller:`'],
   [['query: error last:1h'], 'last:'],
   [['query:'], 'positive group'],
   [[], 'query is required'],

@@ -54,6 +54,7 @@ test.each([
   [repeat(5, (n) => `name: r${n}, keep: 90d, query: 'a=${'x'.repeat(450)}'`), '2048 bytes'],
   ...['{error} {root}', '!{error}', 'error last:1h', 'trace>1s'].map((query) => [withQuery(query), 'single span']),
   ...['text:declined', 'url=/pay/', 'model:gpt-5'].map((query) => [withQuery(query), 'can test only']),
+  [withQuery('service:a -callee:*'), 'cannot use `callee:`'],
   [withQuery('service:a service:b'), 'contradict'],
 ])('rejects %j', (file, message) => {
   expect(() => parseQueryRules(file, config)).toThrow(message);

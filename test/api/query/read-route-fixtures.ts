@@ -182,6 +182,7 @@ const queries = [
   `{service:shop} {service:${hiddenService}}`,
   `{service:shop} !{service:${hiddenService}}`,
   `!{service:${hiddenService}}`,
+  `parent_service:${hiddenService} or -root -parent_service:*`,
   `{service:shop -service:${hiddenService}} or {error >1s}`,
   `key.${leakMarker}=${leakMarker}`,
   `operation:"POST /${leakMarker}"`,

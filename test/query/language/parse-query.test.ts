@@ -16,6 +16,7 @@ import type {
   ValueTest,
 } from '../../../src/query/language/query.ts';
 import { isDeep } from '../../support/depth.ts';
+import { relativeKeywords } from '../../../src/query/language/keywords.ts';
 
 const numRuns = isDeep ? 100_000 : 600;
 const ms = 1_000_000n;
@@ -402,6 +403,11 @@ const trees = ((): fc.Arbitrary<Query> => {
       fc.record({ kind: fc.constantFrom('service', 'operation', 'version', 'to'), test: stringTest }),
       fc.record({ kind: fc.constant('span-kind' as const), value: fc.nat(5) }),
       fc.record({ kind: fc.constant('status' as const), value: fc.nat(2) }),
+      fc.record({
+        kind: fc.constant('relative' as const),
+        relative: fc.constantFrom(...relativeKeywords),
+        test: stringTest,
+      }),
       fc.constant(root),
       fc.record({ kind: fc.constant('text' as const), text: text.filter((value) => value !== '') }),
       fc.record({

@@ -49,6 +49,7 @@ async function sendAmounts(cluster: AlertCluster, amounts: readonly (string | nu
 test.for([
   [{ threshold: 'count > 2', for: '1m' }, [3, 2, 3, 3, 0], 'pending ok pending firing ok'],
   [{ threshold: 'count < 1' }, [1, 0, 1], 'ok firing ok'],
+  [{ threshold: 'count > 1', query: 'service:payment -caller:*' }, [1, 2], 'ok firing'],
   [{ threshold: 'p99 < 1s', min_count: 3 }, [0, 2, 3, 2], 'ok ok firing ok'],
 ] as const)('%j with the counts %j is %s, as in its backtest', async ([fields, counts, states]) => {
   const cluster = await startCluster(fields);

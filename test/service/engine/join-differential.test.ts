@@ -10,14 +10,14 @@ import { scanMatchingSpans } from '../../../src/query/join/scan-matching-spans.t
 import { MemoryBudget } from '../../../src/query/budget/memory-budget.ts';
 import { formatQuery } from '../../../src/query/language/format-query.ts';
 import { getPrimarySpanCondition } from '../../../src/query/language/query-rewrites.ts';
-import type { TraceCondition } from '../../../src/query/language/query.ts';
+import { negateIf, type TraceCondition } from '../../../src/query/language/query.ts';
 import { toStepGrid } from '../../../src/query/time/step-grid.ts';
 import { createStepsWithin } from '../../../src/query/time/time-steps.ts';
 import { histogramAggregation } from '../../../src/query/statistics/span-histogram.ts';
 import { allTime } from '../../../src/query/time/time-range.ts';
 import type { TraceReadApi } from '../../../src/service/trace-store.ts';
 import type { NaiveSpan } from '../../query/naive-search.ts';
-import { generateSpanCondition, generateTraceCondition } from '../../query/random-query.ts';
+import { generateRelativeCondition, generateSpanCondition, generateTraceCondition } from '../../query/random-query.ts';
 import { isDeep } from '../../support/depth.ts';
 import { SeededRandom, testSeed } from '../../support/seeded-random.ts';
 import { EngineCluster, openNode, packingNode } from './engine-cluster.ts';
@@ -48,7 +48,13 @@ function pickQuery(random: SeededRandom, examples: readonly NaiveSpan[], depth =
   const pickOperand = (kind: 'some' | 'none'): TraceCondition => {
     // Log records have these attributes too.
     const attribute = hasAttribute(random.pick(attributeKeys));
+    const relative = generateRelativeCondition(random, random.pick(trace));
     return random.pick<TraceCondition>([
+      {
+        kind,
+        spans: { kind: random.pick(['and', 'or']), operands: [negateIf(random.below(3) === 0, relative), attribute] },
+      },
+      { kind, spans: relative },
       { kind, spans: generateSpanCondition(random, random.pick(trace), 0) },
       { kind, spans: attribute },
       { kind, spans: { kind: 'not', operands: attribute } },

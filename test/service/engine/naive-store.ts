@@ -9,6 +9,7 @@ import {
   naiveSearch,
   type NaiveSpan,
 } from '../../query/naive-search.ts';
+import { findNaiveRelatives } from '../../query/naive-relatives.ts';
 
 export interface StoredSpan {
   readonly span: NaiveSpan;
@@ -93,7 +94,7 @@ export class NaiveStore {
   }
 
   listVisible({ services, tenants = new Set(['default']) }: ReadAccess): JoinedSpan[] {
-    return this.sentSpans
+    const visible = this.sentSpans
       .filter(({ span, tenant }) => tenants.has(tenant) && !this.#deletedTraces.has([tenant, span.traceId].join()))
       .filter(({ span }) => services?.has(getSpanService(span)) ?? true)
       .map((stored) => {
@@ -108,7 +109,18 @@ export class NaiveStore {
           countedWriters: this.#findCountedWriters(stored),
         };
       });
+    return addRelatives(visible);
   }
+}
+
+function addRelatives(spans: readonly JoinedSpan[]): JoinedSpan[] {
+  const toTraceKey = ({ span, tenant }: StoredSpan): string => [tenant, span.traceId].join();
+  const traces = Map.groupBy(listCounted(spans), toTraceKey);
+  return spans.map((stored) => {
+    const trace = (traces.get(toTraceKey(stored)) ?? []).map(({ span }) => span);
+    const counted = trace.find(({ spanId }) => spanId === stored.span.spanId) ?? stored.span;
+    return { ...stored, span: { ...stored.span, relatives: findNaiveRelatives(counted, trace) } };
+  });
 }
 
 const formatVersionId = ({ span, tenant }: StoredSpan): string =>

@@ -59,6 +59,7 @@ export class RandomWorkload {
   readonly #resources: readonly NaiveSpan['resource'][];
   readonly #scopes: readonly NaiveSpan['scope'][];
   readonly #exports: SentExport[] = [];
+  readonly #spanIdsByTrace = new Map<string, string[]>();
   /** The share of the steps that resend spans. Without any, the rollups are exact too. */
   readonly #resendPercent: number;
 
@@ -148,10 +149,16 @@ export class RandomWorkload {
     const sometimes = <Item>(oneIn: number, create: () => Item): Item[] =>
       random.below(oneIn) === 0 ? [create()] : [];
     const createId = (bytes: number): string => random.bytes(bytes).toString('hex');
+    const traceId = random.pick(this.#traceIds);
+    const spanId = createId(8);
+    // The parent may be in another tenant, or missing.
+    const earlierIds = this.#spanIdsByTrace.getOrInsert(traceId, []);
+    const parentSpanId = random.below(3) === 0 ? '' : random.pick([createId(8), ...earlierIds]);
+    earlierIds.push(spanId);
     return {
-      traceId: random.pick(this.#traceIds),
-      spanId: createId(8),
-      parentSpanId: random.below(3) === 0 ? '' : createId(8),
+      traceId,
+      spanId,
+      parentSpanId,
       name: random.pickSkewed(spanNames),
       kind: random.below(6),
       startTimeUnixNano: String(startNs),

@@ -38,7 +38,7 @@ import {
   listSpanAttributes,
   type NaiveSpan,
 } from '../../query/naive-search.ts';
-import { generateSpanCondition, generateTraceCondition } from '../../query/random-query.ts';
+import { generateRelativeCondition, generateSpanCondition, generateTraceCondition } from '../../query/random-query.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import {
   getStartNs,
@@ -109,6 +109,8 @@ function pickCondition(trial: Trial, depth = 2): SpanCondition {
       const projection = random.below(2) === 0 && { projection: { fieldTags: [kindTag] } };
       return { kind: 'predicate', operands, passes: (_, __, fields) => hasEvenKind(fields), ...projection };
     }
+    case 4:
+      return generateRelativeCondition(random, random.pick(examples));
     case 12:
       return everySpan;
     case 13:

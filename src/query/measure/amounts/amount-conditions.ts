@@ -10,7 +10,7 @@ import type { BlockScope } from '../../../store/blocks/scope-table.ts';
 import { encodeTaggedBytes } from '../../../otlp/logs/record-event.ts';
 import { AttributeReader, type NestedOwner } from '../../values/attribute-reader.ts';
 import { compileSpanCondition, type ScopeMatcher, type SpanMatcher } from '../../filter/span-matcher.ts';
-import { getPrimarySpanCondition, hasOnlySpanConditions } from '../../language/query-rewrites.ts';
+import { getPrimarySpanCondition, hasOnlyPrimaryGroup } from '../../language/query-rewrites.ts';
 import { combineOperands, listConjuncts, type SpanCondition, type TraceCondition } from '../../language/query.ts';
 
 /** Binds a test to a span. The result takes the owner of an amount, or null for the span itself. */
@@ -59,7 +59,7 @@ export function widenQuery(traces: TraceCondition): TraceCondition {
   const primary = getPrimarySpanCondition(traces);
   const spans = widenCondition(primary);
   if (spans === primary) return traces;
-  if (hasOnlySpanConditions(traces)) return { kind: 'some', spans };
+  if (hasOnlyPrimaryGroup(traces)) return { kind: 'some', spans };
   if (traces.kind !== 'and') return traces;
   const isPrimary = (operand: TraceCondition): boolean => operand.kind === 'some' && operand.spans === primary;
   return {
