@@ -230,7 +230,11 @@ class ExportResponse {
     // Nothing has been sent, so the error can still be the response.
     if (isBufferedExport(this.#reply)) return void this.#stream.on('error', () => undefined).destroy(error);
     // This listener precedes that of the pipe, which would end the response.
-    this.#stream.prependOnceListener('end', () => raw.socket?.destroySoon());
+    this.#stream.prependOnceListener('end', () => {
+      // A corked response holds back its last chunks, which closing the socket would discard.
+      while (raw.writableCorked > 0) raw.uncork();
+      raw.socket?.destroySoon();
+    });
     this.#stream.end();
   }
 }

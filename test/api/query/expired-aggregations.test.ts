@@ -1,6 +1,10 @@
 /** Every aggregation reports that part of its time range has expired (rule D7 in docs/protocol.md), and only then. */
+import { ServerResponse } from 'node:http';
+import { connect } from 'node:net';
+import { text } from 'node:stream/consumers';
 import { Client, StreamableHTTPClientTransport } from '@modelcontextprotocol/client';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { incompleteMarker } from '../../../src/common/export-stream.ts';
 import { hourMs } from '../../../src/common/units.ts';
 import { runCli } from '../../cli/run-quorate.ts';
 import { FederatedCells } from '../../gateway/federation/federated-cells.ts';
@@ -182,3 +186,17 @@ test.each(['node', 'gateway'])(
     expect(await readLastLine('spans')).toMatchObject({ isComplete: true, rows: 1, ...expired });
   },
 );
+
+test('an incomplete export ends with its marker even if the response is corked, as it is after backpressure', async () => {
+  const write = Reflect.get(ServerResponse.prototype, 'write');
+  const spy = vi.spyOn(ServerResponse.prototype, 'write');
+  onTestFinished(() => spy.mockRestore());
+  spy.mockImplementation(function (this: ServerResponse, ...parameters) {
+    if (this.writableCorked === 0) this.cork();
+    return write.apply(this, parameters);
+  });
+  const { host, hostname, port } = new URL(node.url);
+  const socket = connect(Number(port), hostname);
+  socket.write(`GET /api/v1/export/spans?from=${trimmedMs - hourMs} HTTP/1.1\r\nHost: ${host}\r\n\r\n`);
+  expect(await text(socket)).toContain(incompleteMarker);
+});
