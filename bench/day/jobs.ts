@@ -19,7 +19,6 @@ const withoutLedger = '{service:billing} !{service:ledger}';
 const merchant = 'm0';
 const timeout = '4m';
 const pageSize = 50;
-const maxEstimateError = 0.2;
 const changesPollMs = 200;
 const changesTimeoutMs = 10 * minuteMs;
 
@@ -64,10 +63,7 @@ export function listJobs(truth: DayTruth): Record<string, Job> {
         ['billing', 'ledger'],
       ] as const) {
         const edge = edges.find(({ from, to }) => from === caller && to === callee);
-        const expected = spansByService[callee] ?? 0;
-        const tolerance = edge?.about === true ? maxEstimateError * expected : 0;
-        if (edge === undefined || Math.abs(edge.calls - expected) > tolerance)
-          check(`calls to ${callee}`, edge?.calls, expected);
+        check(`calls to ${callee}`, edge?.calls, spansByService[callee] ?? 0);
       }
     },
     async 'job: slowest requests'(client) {

@@ -69,6 +69,7 @@ function parseItem(item: string): Gap {
     case 'archive-unreachable':
     case 'records-omitted':
     case 'split-records':
+    case 'split-traces':
       return { kind };
     case 'cell-unreachable':
     case 'cell-gone':

@@ -46,6 +46,8 @@ export type Gap =
   | { readonly kind: 'records-omitted' }
   /** Log records that an aggregation depends on may be in another cell than their spans (rule GW5). */
   | { readonly kind: 'split-records' }
+  /** The two sides of some calls may be in different cells, so that the service map does not connect them. */
+  | { readonly kind: 'split-traces' }
   /** Finished versions of a span in this trace disagree on a measured amount. Other traces may have such spans too. */
   | { readonly kind: 'disputed'; readonly trace: string }
   | { readonly kind: 'not-searched'; readonly reason: NotSearchedReason }
@@ -77,6 +79,7 @@ const recoverableKinds: Readonly<Record<Gap['kind'], boolean>> = {
   unreplicated: false,
   'records-omitted': true,
   'split-records': true,
+  'split-traces': true,
   disputed: true,
   'not-searched': true,
   unrecognized: true,
@@ -203,6 +206,8 @@ export function describeGaps(gaps: readonly Gap[], subject: 'trace' | 'time rang
         return `This ${subject} has too many log records, so the later ones are omitted.`;
       case 'split-records':
         return splitRecordsMessage;
+      case 'split-traces':
+        return 'Calls between services may be missing or appear unanswered, because a trace may have spans in several cells: narrow the time range.';
       case 'disputed':
         return `A span of trace ${gap.trace} was sent several times with different amounts, and only one version counts: check the trace, and exclude it with -trace:${gap.trace}.`;
       case 'not-searched':

@@ -117,7 +117,7 @@ test('counts all calls, is identical on every node and on every request, and has
     ...{ 'ledger-db': 'postgresql', 'push.example': 'outside', 'localhost of cards': 'outside' },
   });
   for (const node of [n1, n2, n3]) expect(await fetchMap(cluster, node)).toEqual(map);
-  expect(map.edges.map(({ query }) => query)).toContain('service:accounts to:ledger.bank.svc');
+  expect(map.edges.map(({ query }) => query)).toContain('service:accounts to_host:ledger.bank.svc');
   for (const { query = '', calls: count } of map.edges) {
     const steps = createStepsWithin(time, 60_000);
     const histogram = n2.runningStore.statistics.computeHistogram(null, steps, parseQuery(query).traces);
@@ -139,12 +139,9 @@ test('counts the calls and errors of each service behind a shared address exactl
   await cluster.scheduler.complete(n1.runningStore.write(Buffer.concat(exports)));
   const map = await fetchMap(cluster, n1);
   expect(Object.fromEntries(getEdgeCounts(map.edges))).toEqual({
-    'web > proxy': [200, 50],
-    'proxy > healthy': [149, 0],
-    'proxy > failing': [50, 50],
-    'proxy > canary': [1, 0],
+    'web > healthy': [149, 0],
+    'web > failing': [50, 50],
+    'web > canary': [1, 0],
   });
-  // `about` marks an edge whose counts are estimates.
-  expect(map.edges.filter(({ about }) => about === true)).toEqual([]);
   expect(map.sample).toEqual({ spans: 400, of: 400 });
 });

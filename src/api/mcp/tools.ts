@@ -164,7 +164,7 @@ export function createMcpServer(access: ReadAccess, options: McpOptions): McpSer
 
   addTool(
     'list_calls',
-    'Lists the calls from each service to other services, databases and external addresses. Most lines end with a query that finds those calls.',
+    'Lists the calls from each service to other services, databases and external addresses. Each line ends with a query that finds those calls; append `error` for the failed ones.',
     { last: lookbackSchema, service: z.string().optional().describe('Include only calls to and from this service') },
     async ({ last: lookback, service = null }, _, noteGaps) => {
       const { fromMs, toMs } = parseLookback(lookback);

@@ -73,6 +73,7 @@ export function toGapError(gaps: readonly Gap[]): QuorateError | null {
       case 'unreplicated':
       case 'more-pages':
       case 'split-records':
+      case 'split-traces':
       case 'disputed':
       case 'not-searched':
         return null;

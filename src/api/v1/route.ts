@@ -195,7 +195,7 @@ export function bindRequest<Declared extends Route>(
 
 /**
  * Returns a typed view of `source`. Reading a parameter parses it, and throws `bad-request` if it is invalid.
- * A parameter that a request does not need, such as `hops` with `addresses=false`, is therefore never rejected.
+ * A parameter that a request does not need, such as `from` with `at`, is therefore never rejected.
  */
 export function bindParameters<Declared extends RouteFields>(
   fields: Declared,

@@ -105,8 +105,8 @@ export function createFederatedStatistics(options: MeasureOptions, searches: Fed
       ),
     tabulateSpans: (consistency, query) => tabulateCells(options, searches, consistency, query),
     readServiceMap: (consistency, time, neighborhood) =>
-      toServiceMap(readFederatedCallRows(options, consistency, time), neighborhood),
-    readCallRows: (consistency, time) => readFederatedCallRows(options, consistency, time),
+      toServiceMap(readFederatedCallRows(options, searches, consistency, time), neighborhood),
+    readCallRows: (consistency, time) => readFederatedCallRows(options, searches, consistency, time),
     computeHistogram: (consistency, steps, query) =>
       hasOnlySpanConditions(query)
         ? countSpansByStep(consistency, steps, query)

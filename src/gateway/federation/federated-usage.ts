@@ -37,7 +37,8 @@ import {
   formatRangeParameters,
   parseJsonBody,
 } from './fan-out.ts';
-import { computeSplitSearchDeadlineMs, findUnjoinedTraces, idsPerSearch, type SearchPage } from './unjoined-traces.ts';
+import { computeSplitSearchDeadlineMs, idsPerSearch, type SearchPage } from './split-trace-search.ts';
+import { findUnjoinedTraces } from './unjoined-traces.ts';
 import { toRecordCondition } from '../../query/language/record-condition.ts';
 import { logOnlyParameter } from './cell-archives.ts';
 

@@ -63,7 +63,11 @@ export const readSpanLabels = (scope: BlockScope, bytes: Uint8Array, fields: Spa
 });
 
 /** Returns what the join needs to know about the spans that have these labels and this span kind. */
-export function toJoinRole(id: number, { tenant, service, peer }: SpanLabels, kind: number): JoinRole {
+export function toJoinRole(
+  id: number,
+  { tenant, service, peer }: Pick<SpanLabels, 'tenant' | 'service' | 'peer'>,
+  kind: number,
+): JoinRole {
   const isCallee = kind === spanKind.server || kind === spanKind.consumer;
   return { id, tenant, service, isCallee, part: findPart(kind, peer) };
 }

@@ -21,6 +21,10 @@ export class KnownPeers {
     this.#services.add(JSON.stringify([tenant, service]));
   }
 
+  hasService(tenant: string, name: string | null): boolean {
+    return this.#services.has(JSON.stringify([tenant, name]));
+  }
+
   addAnswer(call: Call, callee: string): void {
     for (const key of listKeys(call))
       this.#callees.set(key, this.#callees.getOrInsert(key, callee) === callee ? callee : null);
@@ -35,7 +39,7 @@ export class KnownPeers {
     const { tenant, peer } = call;
     const key = listKeys(call).find((candidate) => this.#callees.has(candidate));
     if (key !== undefined) return this.#callees.get(key) ?? null;
-    return peer?.kind === 'host' && this.#services.has(JSON.stringify([tenant, peer.name])) ? peer.name : null;
+    return peer?.kind === 'host' && this.hasService(tenant, peer.name) ? peer.name : null;
   }
 }
 

@@ -37,7 +37,7 @@ test.each([
   ['attributes', 'listAttributeNames', { more: true }, 'limit'],
   ['attributes/x/values', 'listAttributeValues', { sample: { blocks: 1, of: 2 } }, 'sample'],
   ['conditions', 'suggestConditions', { more: true }, 'limit'],
-  ['map', 'readServiceMap', { sample: { spans: 1, of: 2 } }, 'sample'],
+  ['map', 'readServiceMap', { more: true }, 'limit'],
   ['usual', 'computeBaselines', { summarisedFrom: 1 }, 'time'],
   ['groups?by=service', 'tabulateSpans', { completeFromMs: Infinity }, 'time'],
   ['traces/histogram', 'computeHistogram', { searchedTo: '1' }, 'time'],

@@ -41,7 +41,7 @@ const paths = [
   ),
   'attributes/user/values?',
   'conditions?text=shop&',
-  'map?addresses=false&',
+  'map?rows=true&',
   'traces/differences?q=error&',
 ].map((path) => `/api/v1/${path}from=FROM&to=TO`);
 const compatibilityPaths = [

@@ -29,78 +29,80 @@ interface Row {
   readonly fields?: object;
 }
 
-/** `more-pages` is tested in trace-pages.test.ts, `split-records` in split-aggregations.test.ts, and `disputed` in report-outputs.test.ts. */
-const table: Readonly<Record<Exclude<Gap['kind'], 'more-pages' | 'split-records' | 'disputed'>, Row>> = {
-  expired: {
-    gap: { kind: 'expired' },
-    warning: /has expired/,
-    strictStatus: 200,
-    exitCode: 0,
-    fields: { gaps: ['expired'], expired: true },
-  },
-  'expiry-unknown': {
-    gap: { kind: 'expiry-unknown' },
-    warning: /may have expired/,
-    strictStatus: 200,
-    exitCode: 0,
-  },
-  lost: {
-    gap: { kind: 'lost' },
-    warning: /was lost/,
-    strictStatus: 200,
-    exitCode: 0,
-    fields: { gaps: ['lost'], expired: true },
-  },
-  'archive-unreachable': {
-    gap: { kind: 'archive-unreachable' },
-    warning: /archive is unavailable/,
-    strictStatus: 503,
-    exitCode: 1,
-  },
-  'faulty-file': {
-    gap: { kind: 'faulty-file', fault },
-    warning: /a\.parquet is corrupt/,
-    strictStatus: 503,
-    exitCode: 1,
-    fields: { skippedFiles: [{ name: fault.name }] },
-  },
-  'cell-unreachable': {
-    gap: { kind: 'cell-unreachable', cell: 'eu' },
-    warning: /cell eu is unavailable/i,
-    strictStatus: 200,
-    exitCode: 1,
-  },
-  'cell-gone': {
-    gap: { kind: 'cell-gone', cell: 'us' },
-    warning: /cell us was skipped/i,
-    strictStatus: 200,
-    exitCode: 1,
-  },
-  unrecognized: {
-    gap: { kind: 'unrecognized', item: 'future; x=1' },
-    warning: /future; x=1/,
-    strictStatus: 200,
-    exitCode: 1,
-  },
-  unreplicated: {
-    gap: { kind: 'unreplicated', member: 'n3' },
-    warning: /n3 may have spans/,
-    strictStatus: 200,
-    exitCode: 0,
-  },
-  'records-omitted': {
-    gap: { kind: 'records-omitted' },
-    warning: /too many log records/,
-    strictStatus: 413,
-    exitCode: 1,
-  },
-  'not-searched': {
-    gap: { kind: 'not-searched', reason: 'time' },
-    warning: /timed out/,
-    strictStatus: 200,
-    exitCode: 1,
-  },
-};
+/** `more-pages` is tested in trace-pages.test.ts, `split-records` in split-aggregations.test.ts,
+ * `split-traces` in federated-map.test.ts, and `disputed` in report-outputs.test.ts. */
+const table: Readonly<Record<Exclude<Gap['kind'], 'more-pages' | 'split-records' | 'split-traces' | 'disputed'>, Row>> =
+  {
+    expired: {
+      gap: { kind: 'expired' },
+      warning: /has expired/,
+      strictStatus: 200,
+      exitCode: 0,
+      fields: { gaps: ['expired'], expired: true },
+    },
+    'expiry-unknown': {
+      gap: { kind: 'expiry-unknown' },
+      warning: /may have expired/,
+      strictStatus: 200,
+      exitCode: 0,
+    },
+    lost: {
+      gap: { kind: 'lost' },
+      warning: /was lost/,
+      strictStatus: 200,
+      exitCode: 0,
+      fields: { gaps: ['lost'], expired: true },
+    },
+    'archive-unreachable': {
+      gap: { kind: 'archive-unreachable' },
+      warning: /archive is unavailable/,
+      strictStatus: 503,
+      exitCode: 1,
+    },
+    'faulty-file': {
+      gap: { kind: 'faulty-file', fault },
+      warning: /a\.parquet is corrupt/,
+      strictStatus: 503,
+      exitCode: 1,
+      fields: { skippedFiles: [{ name: fault.name }] },
+    },
+    'cell-unreachable': {
+      gap: { kind: 'cell-unreachable', cell: 'eu' },
+      warning: /cell eu is unavailable/i,
+      strictStatus: 200,
+      exitCode: 1,
+    },
+    'cell-gone': {
+      gap: { kind: 'cell-gone', cell: 'us' },
+      warning: /cell us was skipped/i,
+      strictStatus: 200,
+      exitCode: 1,
+    },
+    unrecognized: {
+      gap: { kind: 'unrecognized', item: 'future; x=1' },
+      warning: /future; x=1/,
+      strictStatus: 200,
+      exitCode: 1,
+    },
+    unreplicated: {
+      gap: { kind: 'unreplicated', member: 'n3' },
+      warning: /n3 may have spans/,
+      strictStatus: 200,
+      exitCode: 0,
+    },
+    'records-omitted': {
+      gap: { kind: 'records-omitted' },
+      warning: /too many log records/,
+      strictStatus: 413,
+      exitCode: 1,
+    },
+    'not-searched': {
+      gap: { kind: 'not-searched', reason: 'time' },
+      warning: /timed out/,
+      strictStatus: 200,
+      exitCode: 1,
+    },
+  };
 
 const traceId = createTraceId();
 const { read } = Object.getOwnPropertyDescriptors(TraceStore.prototype);

@@ -256,7 +256,7 @@ export const requestsByRoute: Readonly<Record<string, readonly string[]>> = {
     timeRangeParams,
     `at=shop&${timeRangeParams}`,
     `at=${hiddenService}&${timeRangeParams}`,
-    `addresses=false&${timeRangeParams}`,
+    `rows=true&${timeRangeParams}`,
   ],
   'GET /tempo/api/traces/:traceId': [...visibleTraces, ...mixedTraces, ...hiddenTraces].map(toHexTraceId),
   'GET /tempo/api/v2/traces/:traceId': [...visibleTraces, ...mixedTraces, ...hiddenTraces].map(toHexTraceId),

@@ -101,21 +101,13 @@ afterAll(() => node.stop());
 
 /** Returns the name of the map node that the call's edge points to. */
 function getTargetNode({ from, address, callee }: Call): string {
-  if (address === 'proxy.svc' || callee === undefined)
-    return address === 'localhost' ? `localhost of ${from}` : address;
-  return callee;
+  return callee ?? (address === 'localhost' ? `localhost of ${from}` : address);
 }
 
 test('counts every call, by the service or address that it went to', async () => {
   const { nodes, edges } = await fetchMap();
-  // `about` marks an edge whose counts are estimates.
-  const exactEdges = edges.filter(({ about }) => about !== true);
-  const proxiedCalls = calls.filter(({ address }) => address === 'proxy.svc');
-  const expected = new Map([
-    ...Map.groupBy(calls, (call) => `${call.from} > ${getTargetNode(call)}`),
-    ...Map.groupBy(proxiedCalls, ({ callee }) => `proxy.svc > ${callee}`),
-  ]);
-  expect(new Map(exactEdges.map(({ from, to, calls: count, errors }) => [`${from} > ${to}`, [count, errors]]))).toEqual(
+  const expected = Map.groupBy(calls, (call) => `${call.from} > ${getTargetNode(call)}`);
+  expect(new Map(edges.map(({ from, to, calls: count, errors }) => [`${from} > ${to}`, [count, errors]]))).toEqual(
     new Map(
       [...expected].map(([name, edgeCalls]) => [
         name,
@@ -130,7 +122,6 @@ test('counts every call, by the service or address that it went to', async () =>
       'ledger-db': 'postgresql',
       'push.example': 'outside',
       'localhost of cards': 'outside',
-      'proxy.svc': 'outside',
     },
   });
   expect(nodes.find(({ name }) => name === 'accounts')?.otherCalls).toBe(browserCalls);
@@ -139,9 +130,7 @@ test('counts every call, by the service or address that it went to', async () =>
 
 test('the query of an edge matches exactly its spans', async () => {
   const { edges } = await fetchMap();
-  // The edges from the proxy to its backends are skipped, because no query can select the calls of just one backend.
-  const exactEdges = edges.filter(({ from }) => from !== 'proxy.svc');
-  for (const { query = '', calls: count, errors } of exactEdges)
+  for (const { query = '', calls: count, errors } of edges)
     for (const [q, expected] of [
       [query, count],
       [`${query} error`, errors],
@@ -150,7 +139,7 @@ test('the query of an edge matches exactly its spans', async () => {
       const { counts } = await fetchJson<{ readonly counts: readonly number[] }>(path);
       expect([q, counts.reduce((sum, stepCount) => sum + stepCount, 0)]).toEqual([q, expected]);
     }
-  expect(exactEdges.map(({ query }) => query)).toContain('service:accounts to:ledger.bank.svc');
+  expect(edges.map(({ query }) => query)).toContain('service:accounts to_host:ledger.bank.svc');
 });
 
 test('returns the same map on every request', async () => {

@@ -65,7 +65,6 @@ test('every route declares exactly the parameters in its path', () => {
 });
 
 test.each([
-  '/api/v1/map?addresses=false&hops=0',
   '/api/v1/usual?at=now&from=never',
   '/api/v1/traces?step=never',
   '/api/v1/cluster?consistency=eventual',

@@ -1,98 +1,98 @@
-/** A gateway reads a few traces to find the services behind an address, if its cells cannot. */
-import { expect, onTestFinished, test } from 'vitest';
-import type { MapEdge, MapNode } from '../../../src/common/api-types.ts';
-import { hourMs, minuteMs } from '../../../src/common/units.ts';
+/** The service map of a gateway is exact, or reports that calls may cross cells. */
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { minuteMs } from '../../../src/common/units.ts';
+import {
+  type CallTree,
+  fetchCheckedMap,
+  formatEdges,
+  listTreeSpans,
+  type ServiceMap,
+  toRange,
+} from '../../api/query/map-fixtures.ts';
+import { getFixtureStartMs } from '../../support/fixture-time.ts';
+import { type JsonSpan, sendSpans } from '../../support/json-spans.ts';
 import { FederatedCells } from './federated-cells.ts';
 
-const fromMs = hourMs * Math.floor(Date.now() / hourMs - 2);
-const [keptId, deletedId] = ['1'.repeat(32), '2'.repeat(32)];
+let cells: FederatedCells;
+let nextStartMs = getFixtureStartMs(200);
+beforeAll(async () => {
+  cells = await FederatedCells.start(2);
+});
+afterEach(() => cells.pathTransforms.clear());
+afterAll(() => cells.stop());
 
-const headers = { 'content-type': 'application/json' };
+/** The gateway does not read this many traces itself. */
+const manyTraces = 520;
 
-const createAttributes = (key: string, stringValue: string): object[] => [{ key, value: { stringValue } }];
+const call: CallTree = {
+  service: 'web',
+  kind: 'client',
+  values: { 'server.address': 'proxy' },
+  children: [{ service: 'cards', kind: 'server' }],
+};
 
-function createCall(
-  traceId: string,
-  callee: string,
-  startMs = fromMs + minuteMs,
-  attributes = createAttributes('server.address', 'proxy'),
-): object[] {
-  const timeNs = `${startMs}000000`;
-  const wrapSpan = (service: string, span: object): object => ({
-    resource: { attributes: createAttributes('service.name', service) },
-    scopeSpans: [{ spans: [{ traceId, name: 'GET', startTimeUnixNano: timeNs, endTimeUnixNano: timeNs, ...span }] }],
-  });
-  return [
-    wrapSpan('web', { spanId: 'a'.repeat(16), kind: 3, attributes }),
-    wrapSpan(callee, { spanId: 'b'.repeat(16), parentSpanId: 'a'.repeat(16), kind: 2 }),
-  ];
+interface Placement {
+  readonly traceCount: number;
+  /** Returns the cell of the caller (side 0) or the callee (side 1), or null if the span is lost. */
+  readonly getCell: (trace: number, side: number) => number | null;
+  /** How much later than the others the callee of trace 0 starts. */
+  readonly delayMs?: number;
 }
 
-async function listEdges({ url }: FederatedCells, startMs = fromMs): Promise<string[]> {
-  const response = await fetch(`${url}/api/v1/map?from=${startMs}000000&to=${startMs + hourMs}000000`);
-  const { edges } = (await response.json()) as { readonly edges: readonly MapEdge[] };
-  return edges.map(({ from, to, calls, about }) => `${from} > ${to}: ${about === true ? '~' : ''}${calls}`).toSorted();
+async function sendCalls({ traceCount, getCell, delayMs = 0 }: Placement): Promise<Readonly<Record<string, string>>> {
+  const startMs = (nextStartMs += 15 * minuteMs);
+  const exports: JsonSpan[][] = [[], []];
+  for (let trace = 0; trace < traceCount; trace += 1) {
+    const startsMs = [startMs + trace, startMs + trace + (trace === 0 ? delayMs : 0)];
+    for (const [side, span] of listTreeSpans(`${startMs} ${trace}`, call, () => startsMs.shift() as number).entries())
+      exports[getCell(trace, side) ?? -1]?.push(span);
+  }
+  for (const [cell, { url }] of cells.nodes.entries()) await sendSpans(url, exports[cell] ?? []);
+  return toRange(startMs, startMs + minuteMs);
 }
 
-test.each([
-  ['long ago', fromMs],
-  ['just now', Date.now() - minuteMs],
-])('finds the services behind an address whose calls of %s all cross cells', async (_, startMs) => {
-  const cells = await FederatedCells.start(2);
-  onTestFinished(() => cells.stop());
-  // With this many traces, the gateway does not read them all.
-  const calls = Array.from({ length: 600 }, (__, trace) =>
-    createCall(
-      String(trace + 1).padStart(32, '0'),
-      trace % 2 === 0 ? 'cards' : 'loans',
-      startMs + minuteMs + trace - 600,
-    ),
-  );
-  for (const [side, { url }] of cells.nodes.entries()) {
-    const body = JSON.stringify({ resourceSpans: calls.map((call) => call[side]) });
-    const response = await fetch(`${url}/v1/traces`, { method: 'POST', headers, body });
-    expect(response.status).toBe(200);
-  }
-  expect(await listEdges(cells, startMs)).toEqual(['proxy > cards: ~300', 'proxy > loans: ~300', 'web > proxy: 600']);
+const fetchMap = (range: Readonly<Record<string, string>>): Promise<Response> =>
+  fetch(`${cells.url}/api/v1/map?${String(new URLSearchParams(range))}`);
+
+const splitFirst = (trace: number, side: number): number => (trace === 0 ? side : trace % 2);
+
+test.each<[string, Placement, string, string | null]>([
+  ['each of many traces is in one cell', { traceCount: manyTraces, getCell: (trace) => trace % 2 }, '520/0', null],
+  [
+    'the missing parent of a span is in no other cell',
+    { traceCount: manyTraces, getCell: (trace, side) => (trace === 0 && side === 0 ? null : trace % 2) },
+    '519/0',
+    null,
+  ],
+  ['a few traces are all split', { traceCount: 10, getCell: (_, side) => side }, '10/0', null],
+  ['one of many traces is split', { traceCount: manyTraces, getCell: splitFirst }, '520/0', 'split-traces'],
+  [
+    'a callee in another cell starts after the range',
+    { traceCount: manyTraces, getCell: splitFirst, delayMs: 2 * minuteMs },
+    '520/0',
+    'split-traces',
+  ],
+])('counts the calls if %s', async (_, placement, counts, gap) => {
+  const response = await fetchMap(await sendCalls(placement));
+  expect(formatEdges((await response.json()) as ServiceMap)).toEqual([`web > cards: ${counts}`]);
+  expect(response.headers.get('quorate-gaps')).toBe(gap);
 });
 
-test('an estimated map omits a service whose traces were deleted directly on a node', async () => {
-  const cells = await FederatedCells.start(1);
-  onTestFinished(() => cells.stop());
-  // Hide the `backends` field, in which the cell lists the services behind an address, so that the gateway must sample.
-  cells.responseTransforms.set(0, (body) =>
-    Buffer.from(body.toString('latin1').replace('"backends"', '"ignored"'), 'latin1'),
-  );
-  const post = async (path: string, body: object): Promise<void> => {
-    const request = { method: 'POST', headers, body: JSON.stringify(body) };
-    expect((await fetch(`${cells.nodes[0]?.url}${path}`, request)).status).toBe(200);
-  };
-  const listNodes = async (): Promise<string[]> => {
-    const response = await fetch(`${cells.url}/api/v1/map?from=${fromMs}000000&to=${fromMs + hourMs}000000`);
-    const { nodes } = (await response.json()) as { readonly nodes: readonly MapNode[] };
-    return nodes.map(({ name }) => name).toSorted();
-  };
-  await post('/v1/traces', { resourceSpans: [...createCall(keptId, 'cards'), ...createCall(deletedId, 'loans')] });
-  expect(await listNodes()).toEqual(['cards', 'loans', 'proxy', 'web']);
-  await post('/api/v1/deletions', { traceId: deletedId });
-  expect(await listNodes()).toEqual(['cards', 'web']);
+test('the query of an edge selects the calls that cross cells', async () => {
+  const range = await sendCalls({ traceCount: 4, getCell: (_, side) => side });
+  const other = { ...call, children: [{ service: 'loans', kind: 'server' as const }] };
+  for (const [side, span] of listTreeSpans('other', other, () => nextStartMs).entries())
+    await sendSpans(cells.nodes[side]?.url ?? '', [span]);
+  expect(formatEdges(await fetchCheckedMap(cells.url, range))).toEqual(['web > cards: 4/0', 'web > loans: 1/0']);
 });
 
-test.each([
-  ['each trace is in one cell', (trace: number) => trace % 2],
-  ['half of the calls cross cells', (trace: number) => (trace >> 1) % 2],
-])('estimates the calls without an address if %s', async (_, getCalleeCell) => {
-  const cells = await FederatedCells.start(2);
-  onTestFinished(() => cells.stop());
-  const exports: object[][] = [[], []];
-  for (let trace = 0; trace < 600; trace += 1) {
-    const [caller, callee] = createCall(String(trace + 1).padStart(32, '0'), 'cards', fromMs + minuteMs, []);
-    exports[trace % 2]?.push(caller as object);
-    exports[getCalleeCell(trace)]?.push(callee as object);
-  }
-  for (const [cell, { url }] of cells.nodes.entries()) {
-    const body = JSON.stringify({ resourceSpans: exports[cell] });
-    expect((await fetch(`${url}/v1/traces`, { method: 'POST', headers, body })).status).toBe(200);
-  }
-  expect(await listEdges(cells)).toEqual(['web > cards: ~600']);
+test('refuses the map if a cell of the previous release returns no call rows', async () => {
+  cells.pathTransforms.set(1, (path) => path.replace('rows=true', ''));
+  const response = await fetchMap({ from: 'now-1h' });
+  expect([response.status, await response.text()]).toEqual([503, expect.stringContaining('cell c2')]);
+});
+
+test('a cell refuses the request of a gateway of the previous release', async () => {
+  const response = await fetch(`${cells.nodes[0]?.url}/api/v1/map?addresses=false`);
+  expect([response.status, await response.text()]).toEqual([400, expect.stringContaining('upgrade the gateway')]);
 });

@@ -189,6 +189,8 @@ describe('a GenAI span', () => {
       ...labels.map((key) => attribute(key, 'Zoë Smith')),
       ...counts.flatMap((key) => [attribute(key, integer(120_000)), attribute(key, '120'), attribute(key, '1.5e-05')]),
       attribute('rpc.system.name', 'grpc'),
+      attribute('messaging.system', 'kafka'),
+      attribute('messaging.system.name', 'kafka'),
       attribute('rpc.status_code', 'OK'),
       attribute('acme.retries', integer(2)),
       attribute('acme.score', doubleField(4, 0.5)),

@@ -106,6 +106,15 @@ export const readGapDescriptions: ReadGapDescriptions = {
       'The trace has more log records than can be joined to its spans ([`joinedRecordBytesMax`](limits.md)), so the later ones are omitted.',
     remedy: 'Read the spans from `/api/v1/traces/TRACE_ID`, and the records from `/api/v1/traces/TRACE_ID/logs`.',
   },
+  'split-traces': {
+    action: 'change',
+    title: 'Calls between cells',
+    example: { kind: 'split-traces' },
+    absentFrom: ['lookups'],
+    meaning:
+      'The service map of a gateway may lack calls whose two spans are in different [cells](cells.md#split-traces), or show them as unanswered.',
+    remedy: 'Narrow the time range.',
+  },
   'split-records': {
     action: 'change',
     title: 'Log records in another cell',
