@@ -9,7 +9,7 @@ import { nsPerMs } from '../../common/units.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { ChangeService } from '../../service/changes/change-service.ts';
 import type { ChangePublisher, PublishedChange } from '../../service/changes/change-publisher.ts';
-import { isSameChange } from '../../service/changes/same-change.ts';
+import { selectNewChanges } from '../../service/changes/same-change.ts';
 import type { ServerMetrics } from '../metrics/server-metrics.ts';
 
 export interface ChangeNotifierOptions {
@@ -93,8 +93,7 @@ function findUnverifiedChanges(
   { changes, looked: analyzedRange, unconfirmed = 0 }: ChangesResponse,
 ): DetectedChange[] {
   if (unconfirmed === 0 || analyzedRange === null) return [];
-  return previousChanges.filter(
-    (change) =>
-      BigInt(change.time.to) / nsPerMs >= analyzedRange.fromMs && !changes.some((other) => isSameChange(change, other)),
+  return selectNewChanges(previousChanges, changes).filter(
+    ({ time }) => BigInt(time.to) / nsPerMs >= analyzedRange.fromMs,
   );
 }

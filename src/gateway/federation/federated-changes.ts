@@ -12,7 +12,7 @@ import type { CountContext } from '../../service/changes/call-series.ts';
 import { versionKey } from '../../service/changes/change-queries.ts';
 import { confirmChange } from '../../service/changes/confirm-change.ts';
 import { compareOngoingFirst } from '../../service/changes/confirm-groups.ts';
-import { isSameChange, removeRepeatedChanges } from '../../service/changes/same-change.ts';
+import { removeRepeatedChanges, selectNewChanges } from '../../service/changes/same-change.ts';
 import type { QueryService } from '../../service/trace-store.ts';
 import { CellFanOut } from './fan-out.ts';
 import { type ClientOptionsProvider, FederatedReads } from './federated-reads.ts';
@@ -103,14 +103,17 @@ async function confirmAcrossCells(
   }
 }
 
-/** Of several cells' reports of the same change, keeps those of the cell with the most spans. */
+/** Of several cells' reports of the same change, keeps that of the cell with the largest change. */
 function deduplicateReports(reports: readonly CellReport[]): CellReport[] {
   const uniqueReports: CellReport[] = [];
-  for (const report of reports.toSorted((a, b) => b.change.spans - a.change.spans)) {
-    // The reports of one cell share their `analyzedRange` object, and are distinct changes.
-    const isRepeat = ({ change, analyzedRange }: CellReport): boolean =>
-      analyzedRange !== report.analyzedRange && isSameChange(change, report.change);
-    if (!uniqueReports.some(isRepeat)) uniqueReports.push(report);
+  const largestFirst = reports.toSorted((a, b) => b.change.spans - a.change.spans);
+  // The reports of one cell share their `analyzedRange` object.
+  for (const [analyzedRange, cellReports] of Map.groupBy(largestFirst, (report) => report.analyzedRange)) {
+    const newChanges = selectNewChanges(
+      cellReports.map(({ change }) => change),
+      uniqueReports.map(({ change }) => change),
+    );
+    uniqueReports.push(...newChanges.map((change) => ({ change, analyzedRange })));
   }
   return uniqueReports;
 }

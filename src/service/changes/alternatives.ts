@@ -4,7 +4,8 @@
  * presented together.
  */
 import type { ChangeAlternative } from '../../common/api-types.ts';
-import { sumRange, type CallChange } from './change-detection.ts';
+import { sumRange } from './call-split.ts';
+import type { CallChange } from './change-detection.ts';
 import type { ChangeGroup } from './change-groups.ts';
 
 const maxAlternatives = 3;

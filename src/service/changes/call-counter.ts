@@ -3,13 +3,26 @@
  * failed, and as slow only if none of them was slow, so a problem is attributed to its origin rather than to every
  * caller. Outgoing calls inherit the attributes of their request, so that a slow query can be attributed to a customer.
  *
+ * A caller can also fail because of a callee without a failed outgoing call, for example if it has no client spans. A
+ * failed or slow request is therefore also counted under each dependency that failed or was slow during it.
+ *
  * Each tenant has its own counter, so that its call graph and grouping attributes depend only on its own spans.
  */
 import { minuteMs } from '../../common/units.ts';
-import { CallTable, type WatchedOperation } from './call-table.ts';
+import { type CallObservation, CallTable, type WatchedOperation } from './call-table.ts';
+import { OutlierTracker, selectOutliers } from './outlier-values.ts';
 import { ResourceKeySelector } from './resource-keys.ts';
 import { RequestKeySelector } from './request-keys.ts';
-import { type CallAttribute, isOutgoingCall, isRequest, type WatchedSpan } from './watched-span.ts';
+import {
+  type CallAttribute,
+  type HashedAttribute,
+  isOutgoingCall,
+  isRequest,
+  noParent,
+  toCalleeAttribute,
+  toPeerAttribute,
+  type WatchedSpan,
+} from './watched-span.ts';
 
 /** Maximum number of callers, and of callees per caller. Service names can contain IDs, so both need a limit. */
 const maxCallGraphSize = 1_000;
@@ -18,6 +31,19 @@ const maxNameLength = 4_096;
 /** Invalid parent links can form a cycle. */
 const maxDepth = 64;
 
+/** Limits the rows to which one call is added. */
+const maxDependenciesPerRequest = 16;
+
+/** What the calls of one request have in common. */
+interface RequestContext {
+  readonly attributes: readonly CallAttribute[];
+  readonly outlierCandidates: readonly HashedAttribute[];
+  /** The dependencies that failed or were slow. */
+  readonly dependencies: CallAttribute[];
+}
+
+const noRequest: RequestContext = { attributes: [], outlierCandidates: [], dependencies: [] };
+
 const failedDescendantFlag = 1;
 const slowDescendantFlag = 2;
 
@@ -25,14 +51,16 @@ export class CallCounter {
   readonly table: CallTable;
   /** The call graph: the services that each service calls. */
   readonly callees = new Map<string, Set<string>>();
+  readonly #outliers: OutlierTracker;
   readonly #requestKeys = new RequestKeySelector();
   readonly #resourceKeys = new ResourceKeySelector();
 
   /** The time of the log entry at which the last trace was added, in minutes since the Unix epoch. */
   lastMinute = 0;
 
-  constructor(table = new CallTable()) {
+  constructor(table = new CallTable(), outliers = new OutlierTracker(table)) {
     this.table = table;
+    this.#outliers = outliers;
   }
 
   /** `nowMs` is the time of the current log entry. */
@@ -41,11 +69,15 @@ export class CallCounter {
     this.lastMinute = nowMinute;
     this.table.advanceTo(nowMinute);
     this.#requestKeys.add(trace, nowMinute);
+    this.#outliers.startTrace(nowMinute);
     const operations = trace.map((span) => this.#getOperation(span));
     const isSlow = trace.map(
       ({ durationMs }, index) => durationMs > (operations[index]?.baseline.slowThresholdMs ?? Infinity),
     );
     const descendantFlags = this.#computeDescendantFlags(trace, isSlow);
+    const requests = this.#findRequests(trace);
+    for (const [index, span] of trace.entries())
+      if (span.hasFailed || isSlow[index] === true) markDependency(trace, index, operations[index] ?? null, requests);
     for (const [index, span] of trace.entries()) {
       const operation = operations[index];
       if (operation == null) continue;
@@ -59,10 +91,24 @@ export class CallCounter {
         isSlow: isSlow[index] === true && ((descendantFlags[index] as number) & slowDescendantFlag) === 0,
       };
       const resourceAttributes = this.#resourceKeys.getAttributes(span.resource, nowMinute);
-      const attributes = [...resourceAttributes, ...this.#getRequestAttributes(trace, index)];
-      if (operation.serviceTotal !== null) this.table.add(operation.serviceTotal, attributes, call);
-      this.table.add(operation, attributes, call);
+      const request = requests[index] ?? noRequest;
+      // An outgoing call can be canceled because another one failed, but it is not slowed down by it.
+      const isTroubled = span.hasFailed || (operation.isRequest && isSlow[index] === true);
+      const attributes = [...resourceAttributes, ...request.attributes, ...(isTroubled ? request.dependencies : [])];
+      if (operation.serviceTotal !== null) this.#count(operation.serviceTotal, attributes, request, call);
+      this.#count(operation, attributes, request, call);
+      if (!operation.isEvicted) this.#outliers.add(operation, request.outlierCandidates, call);
     }
+  }
+
+  #count(
+    operation: WatchedOperation,
+    attributes: readonly CallAttribute[],
+    { outlierCandidates }: RequestContext,
+    call: CallObservation,
+  ): void {
+    const outliers = selectOutliers(operation, outlierCandidates);
+    this.table.add(operation, outliers.length === 0 ? attributes : [...attributes, ...outliers], call);
   }
 
   /**
@@ -91,20 +137,33 @@ export class CallCounter {
     for (const [index, span] of trace.entries()) {
       const flags = (span.hasFailed ? failedDescendantFlag : 0) | (isSlow[index] === true ? slowDescendantFlag : 0);
       if (flags === 0 || !isOutgoingCall(span)) continue;
-      for (const ancestor of iterateAncestors(trace, index))
+      for (let depth = 0, ancestor = index; depth < maxDepth; depth += 1) {
+        ancestor = findLocalParent(trace, ancestor);
+        if (ancestor === noParent) break;
         descendantFlags[ancestor] = (descendantFlags[ancestor] as number) | flags;
+      }
     }
     return descendantFlags;
   }
 
-  /** Returns the grouping attributes of the request that contains the span. */
-  #getRequestAttributes(trace: readonly WatchedSpan[], index: number): readonly CallAttribute[] {
-    const requestIndex = [index, ...iterateAncestors(trace, index)].find((candidate) =>
-      isRequest(trace[candidate] as WatchedSpan),
+  /** Returns for each span the request that contains it, if any. */
+  #findRequests(trace: readonly WatchedSpan[]): (RequestContext | undefined)[] {
+    const requests = trace.map((span): RequestContext | undefined =>
+      isRequest(span)
+        ? {
+            attributes: this.#requestKeys.getAttributes(span.attributes),
+            outlierCandidates: this.#requestKeys.getOutlierCandidates(span.attributes),
+            dependencies: [],
+          }
+        : undefined,
     );
-    return requestIndex === undefined
-      ? []
-      : this.#requestKeys.getAttributes((trace[requestIndex] as WatchedSpan).attributes);
+    for (let index = 0; index < trace.length; index += 1)
+      for (let depth = 0, ancestor = index; depth < maxDepth && requests[index] === undefined; depth += 1) {
+        ancestor = findLocalParent(trace, ancestor);
+        if (ancestor === noParent) break;
+        requests[index] = requests[ancestor];
+      }
+    return requests;
   }
 
   #recordCaller(
@@ -137,15 +196,30 @@ export class CallCounter {
   }
 }
 
-/** Yields the indexes of a span's ancestors in the same service, nearest first, up to the enclosing request. */
-function* iterateAncestors(trace: readonly WatchedSpan[], index: number): Generator<number, void, void> {
-  const startSpan = trace[index] as WatchedSpan;
-  let span = startSpan;
-  for (let depth = 0; depth < maxDepth && !isRequest(span); depth += 1) {
-    const { parent } = span;
-    const ancestor = trace[parent];
-    if (ancestor === undefined || ancestor.resource.service !== startSpan.resource.service) return;
-    yield parent;
-    span = ancestor;
+/** Records a failed or slow span in the request that depends on it, if it is either side of a call. */
+function markDependency(
+  trace: readonly WatchedSpan[],
+  index: number,
+  operation: WatchedOperation | null,
+  requests: readonly (RequestContext | undefined)[],
+): void {
+  if (operation === null) return;
+  const mark = (request: RequestContext | undefined, dependency: CallAttribute): void => {
+    if (request === undefined || request.dependencies.length === maxDependenciesPerRequest) return;
+    if (!request.dependencies.some(({ id }) => id === dependency.id)) request.dependencies.push(dependency);
+  };
+  const { service, peer, callee } = operation;
+  if (operation.isRequest) {
+    const { parent } = trace[index] as WatchedSpan;
+    if (trace[parent]?.resource.service !== service) mark(requests[parent], toCalleeAttribute(service));
+    return;
   }
+  mark(requests[index], toPeerAttribute(peer));
+  if (callee !== null) mark(requests[index], toCalleeAttribute(callee));
+}
+
+/** Returns the index of a span's parent within the same request, or `noParent`. */
+function findLocalParent(trace: readonly WatchedSpan[], index: number): number {
+  const span = trace[index] as WatchedSpan;
+  return !isRequest(span) && trace[span.parent]?.resource.service === span.resource.service ? span.parent : noParent;
 }

@@ -26,7 +26,7 @@ import type { MeasureReads } from '../measure-passes.ts';
 import type { SearchService } from '../searches.ts';
 import { groupSpans } from '../span-groups.ts';
 import type { StatisticsService } from '../statistics.ts';
-import type { MinuteRange } from './change-detection.ts';
+import type { MinuteRange } from './call-table.ts';
 import { selectSlowCalls } from './change-queries.ts';
 
 /** The read operations of one client, limited to the services that it may see. */

@@ -1,10 +1,12 @@
 /**
  * Per-minute counts of calls, failures and slow calls, and sums of log2(duration), in a ring buffer. Each operation has
- * one row for all its calls and one for each attribute value. Memory is fixed: when the table is full, the rows with
+ * one row for all its calls and one for each `CallAttribute`. Memory is fixed: when the table is full, the rows with
  * the fewest calls are evicted. All tenants share the table, and those with the most rows lose rows first.
  */
 import { limits } from '../../common/limits.ts';
 import { defaultTenant } from '../../common/tenants.ts';
+import { MiB } from '../../common/units.ts';
+import { hashText } from '../../query/accumulators/distinct-sketch.ts';
 import type { Visibility } from '../../query/visibility.ts';
 import { invariant } from '../../raft/invariant.ts';
 import type { StringAttribute, CallAttribute } from './watched-span.ts';
@@ -14,8 +16,8 @@ export const retainedMinutes = 184;
 const bytesPerMinute = 10;
 /** Includes an estimate for the objects of a row. */
 const rowBytes = retainedMinutes * bytesPerMinute + 128;
-/** The part of the memory limit that is reserved for operations, attribute keys and incomplete traces. */
-const overheadBytes = 1024 * 1024;
+/** The part of the memory limit that is reserved for operations, attribute keys, outliers and incomplete traces. */
+const overheadBytes = 2 * MiB;
 const maxRows = Math.floor((limits.watchedCallsBytesMax - overheadBytes) / rowBytes);
 const maxUint16 = 65_535;
 /**
@@ -25,11 +27,15 @@ const maxUint16 = 65_535;
 export const minCallsForBreakdown = 20;
 /** The fraction of rows evicted at a time. */
 const evictionFraction = 1 / 8;
+/** The row of an outlier is new and small, so the most affected ones are exempt from eviction. */
+const maxProtectedRows = 128;
 
 /** The calls of one service that have the same name, kind and peer address. */
 export interface WatchedOperation {
   /** The key in `CallTable.operations`. */
   readonly id: string;
+  /** The hash of `id`. */
+  readonly hash: number;
   /** Undefined for the default tenant. */
   readonly tenant?: string | undefined;
   readonly service: string;
@@ -48,6 +54,10 @@ export interface WatchedOperation {
   /** Keyed by attribute ID. The key '' holds all calls. */
   readonly rows: Map<string, SeriesRow>;
   callCount: number;
+  /** The failed and the slow calls among `callCount`. */
+  readonly affectedCounts: { failed: number; slow: number };
+  /** False if the operation has never had the row of an outlier. */
+  hasOutliers: boolean;
   isEvicted: boolean;
 }
 
@@ -57,6 +67,8 @@ export type OperationLabels = Pick<WatchedOperation, 'tenant' | 'service' | 'nam
 export interface SeriesRow {
   readonly attribute: CallAttribute | null;
   readonly slot: number;
+  /** The failed or slow calls that showed an outlier to be one. They precede its row, which therefore lacks them. */
+  readonly missedCalls?: number;
 }
 
 export interface CallObservation {
@@ -64,6 +76,12 @@ export interface CallObservation {
   readonly hasFailed: boolean;
   readonly isSlow: boolean;
   readonly durationMs: number;
+}
+
+/** The minutes [start, end). */
+export interface MinuteRange {
+  readonly start: number;
+  readonly end: number;
 }
 
 /** Cumulative sums over minutes: `x[b] - x[a]` is the total for the minutes [a, b). */
@@ -133,7 +151,16 @@ export class CallTable {
       ? this.getOperation({ tenant, service, name: null, kind: 0, peer: null, isRequest })
       : null;
     const initialState = { baseline: new LatencyBaseline(), callee: null, rows: new Map(), callCount: 0 };
-    const operation: WatchedOperation = { ...labels, id, serviceTotal, ...initialState, isEvicted: false };
+    const operation: WatchedOperation = {
+      ...labels,
+      id,
+      hash: hashText(id),
+      serviceTotal,
+      ...initialState,
+      affectedCounts: { failed: 0, slow: 0 },
+      hasOutliers: false,
+      isEvicted: false,
+    };
     this.operations.set(id, operation);
     return operation;
   }
@@ -144,12 +171,24 @@ export class CallTable {
     // The operation may have been evicted since the caller obtained it.
     const operation = requestedOperation.isEvicted ? this.getOperation(requestedOperation) : requestedOperation;
     operation.callCount += 1;
-    this.#addToRow(this.#getRow(operation, null), call);
+    if (call.hasFailed) operation.affectedCounts.failed += 1;
+    if (call.isSlow) operation.affectedCounts.slow += 1;
+    const logDuration = Math.log2(Math.max(call.durationMs, minDurationMs));
+    this.#addToRow(this.#getRow(operation, null), call, logDuration);
     if (operation.callCount > minCallsForBreakdown)
-      for (const attribute of attributes) this.#addToRow(this.#getRow(operation, attribute), call);
+      for (const attribute of attributes) this.#addToRow(this.#getRow(operation, attribute), call, logDuration);
   }
 
-  #addToRow({ slot }: SeriesRow, { minute, hasFailed, isSlow, durationMs }: CallObservation): void {
+  /** Starts to count the calls with this value. Does nothing if the operation has been evicted. */
+  addOutlierRow(operation: WatchedOperation, attribute: CallAttribute, missedCalls: number): void {
+    if (operation.isEvicted) return;
+    operation.hasOutliers = true;
+    const row = this.#getRow(operation, attribute);
+    if (operation.rows.get(attribute.id) === row)
+      operation.rows.set(attribute.id, { ...row, attribute, missedCalls: missedCalls + (row.missedCalls ?? 0) });
+  }
+
+  #addToRow({ slot }: SeriesRow, { minute, hasFailed, isSlow }: CallObservation, logDuration: number): void {
     const index = (minute % retainedMinutes) * columnCount * maxRows + slot;
     const calls = this.#counts[index] as number;
     if (calls === maxUint16) return;
@@ -157,8 +196,7 @@ export class CallTable {
     if (hasFailed) this.#counts[index + maxRows] = (this.#counts[index + maxRows] as number) + 1;
     if (isSlow) this.#counts[index + 2 * maxRows] = (this.#counts[index + 2 * maxRows] as number) + 1;
     const logDurationIndex = (minute % retainedMinutes) * maxRows + slot;
-    this.#logDurations[logDurationIndex] =
-      (this.#logDurations[logDurationIndex] as number) + Math.log2(Math.max(durationMs, minDurationMs));
+    this.#logDurations[logDurationIndex] = (this.#logDurations[logDurationIndex] as number) + logDuration;
   }
 
   #getRow(operation: WatchedOperation, attribute: CallAttribute | null): SeriesRow {
@@ -178,8 +216,11 @@ export class CallTable {
   }
 
   #evictSmallestRows(): void {
+    const protectedRows = this.#findProtectedRows();
+    const weigh = (row: SeriesRow): number =>
+      protectedRows.has(row) ? Number.MAX_SAFE_INTEGER : this.#sumColumn(row.slot, 0);
     const rows = [...this.operations.values()].flatMap((operation) =>
-      [...operation.rows].map(([key, row]) => ({ operation, key, row, calls: this.#countCalls(row) })),
+      [...operation.rows].map(([key, row]) => ({ operation, key, row, calls: weigh(row) })),
     );
     // On a tie, evict an operation's total row last.
     rows.sort((a, b) => a.calls - b.calls || (a.key === '' ? 1 : 0) - (b.key === '' ? 1 : 0));
@@ -207,10 +248,22 @@ export class CallTable {
     for (let index = 0; index < retainedMinutes; index += 1) this.#logDurations[index * maxRows + slot] = 0;
   }
 
-  #countCalls({ slot }: SeriesRow): number {
+  #findProtectedRows(): ReadonlySet<SeriesRow> {
+    const outliers = [...this.operations.values()]
+      .flatMap(({ rows }) => [...rows.values()].filter(({ attribute }) => attribute?.source === 'outlier'))
+      .map((row) => {
+        const affectedCalls = Math.max(this.#sumColumn(row.slot, 1), this.#sumColumn(row.slot, 2));
+        // Counting one more call of each kind ranks a row without calls yet above one that has returned to normal.
+        return { row, rate: (affectedCalls + 1) / (this.#sumColumn(row.slot, 0) + 2) };
+      })
+      .sort((a, b) => b.rate - a.rate);
+    return new Set(outliers.slice(0, maxProtectedRows).map(({ row }) => row));
+  }
+
+  #sumColumn(slot: number, column: number): number {
     let calls = 0;
     for (let index = 0; index < retainedMinutes; index += 1)
-      calls += this.#counts[index * columnCount * maxRows + slot] as number;
+      calls += this.#counts[(index * columnCount + column) * maxRows + slot] as number;
     return calls;
   }
 

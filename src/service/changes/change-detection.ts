@@ -10,11 +10,13 @@
  */
 import { computeSignedLikelihoodRoot } from '../../query/compare/likelihood-ratio.ts';
 import type { Visibility } from '../../query/visibility.ts';
+import { type CallSplit, splitCalls, sumRange } from './call-split.ts';
 import {
   minCallsForBreakdown,
   type CallTable,
   copyPrefixSums,
   createPrefixSums,
+  type MinuteRange,
   type WatchedOperation,
   type PrefixSums,
 } from './call-table.ts';
@@ -23,13 +25,7 @@ import type { CallAttribute } from './watched-span.ts';
 export type ChangeKind = 'failed' | 'slow' | 'calls';
 type RateChangeKind = Exclude<ChangeKind, 'calls'>;
 
-/** The minutes [start, end). */
-export interface MinuteRange {
-  readonly start: number;
-  readonly end: number;
-}
-
-export interface CallChange extends MinuteRange {
+interface RowChange extends MinuteRange {
   readonly kind: ChangeKind;
   readonly operation: WatchedOperation;
   /** Null if the change affects all calls of the operation. */
@@ -47,6 +43,22 @@ export interface CallChange extends MinuteRange {
   /** The prefix sums of the changed row, and of the operation's total row. */
   readonly sums: PrefixSums;
   readonly operationSums: PrefixSums;
+  /** Whether the attribute value differs from the other values as significantly as a change must from its baseline. */
+  readonly isDistinct: boolean;
+}
+
+export interface CallChange extends RowChange {
+  /** The calls of the operation, split at the range of this change. */
+  readonly splits: {
+    readonly all: CallSplit;
+    /** Those with the change's attribute value. */
+    readonly own: CallSplit;
+    /**
+     * Those that another change may explain. The keys are the IDs of dependencies, of the service's changed values and,
+     * in the total of a service, of its changed operations.
+     */
+    readonly parts: ReadonlyMap<string, CallSplit>;
+  };
 }
 
 const thresholds = {
@@ -77,6 +89,10 @@ const minCalls = 5;
 const minBaselineCalls = 20;
 const minComparisonCalls = 10;
 const minBaselineMinutes = 5;
+/** One user's burst of requests can coincide with a brief stall, so an outlier must be affected in this many minutes. */
+const minOutlierMinutes = 3;
+/** Each outlier takes a scan to confirm, so only the most significant ones are reported. */
+const maxOutliers = 10;
 /**
  * A start minute is a plausible change point if it is within `changePointRadiusMinutes` of the best one, and its
  * likelihood ratio statistic (the squared score) is within `changePointScoreMargin` of the best.
@@ -95,6 +111,17 @@ export const isSignificant = (
   affectedCalls >= thresholds[kind].minCount &&
   computeSignedLikelihoodRoot(affectedCalls, calls, otherAffectedCalls, otherCalls) > thresholds[kind].minScore;
 
+/** Whether the calls have changed as substantially and as significantly as those of a reported change. */
+export function isElevated(kind: ChangeKind, { during, baseline }: CallSplit): boolean {
+  if (kind === 'calls' || !isSignificant(kind, during.affected, during.calls, baseline.affected, baseline.calls))
+    return false;
+  const slowdownFactor = 2 ** (during.logDuration / during.calls - baseline.logDuration / baseline.calls);
+  return (
+    during.affected / during.calls - baseline.affected / baseline.calls >= thresholds[kind].minRateIncrease &&
+    (kind === 'failed' || slowdownFactor >= minSustainedSlowdownFactor)
+  );
+}
+
 /** The minutes and services of the table to analyze. */
 export interface DetectionRequest extends MinuteRange {
   readonly table: CallTable;
@@ -109,7 +136,7 @@ export interface DetectionRequest extends MinuteRange {
 export function* detectChanges(request: DetectionRequest): Generator<void, CallChange[], void> {
   const { table, visibility, start, end } = request;
   const ranges = listCandidateRanges(end - start);
-  const changes: CallChange[] = [];
+  const changes: RowChange[] = [];
   // Reuse one buffer, because thousands of rows are tested and few have changed.
   const scratch = createPrefixSums(end - start);
   const requestSumsByService = new Map<string, PrefixSums>();
@@ -125,6 +152,7 @@ export function* detectChanges(request: DetectionRequest): Generator<void, CallC
     const operationSums = table.computePrefixSums(row, start, end);
     const detector = new OperationChangeDetector(operation, operationSums, ranges, visibility);
     for (const { attribute, slot } of operation.rows.values()) {
+      if (attribute?.source === 'dependency') continue;
       const sums =
         attribute === null ? operationSums : table.computePrefixSums({ attribute, slot }, start, end, scratch);
       for (const change of detector.detectRateChanges(attribute, sums))
@@ -136,7 +164,36 @@ export function* detectChanges(request: DetectionRequest): Generator<void, CallC
       operation.isRequest || requestSums === undefined ? null : detector.detectVolumeIncrease(requestSums);
     if (volumeChange !== null) changes.push(volumeChange);
   }
-  return changes.sort((a, b) => b.score - a.score);
+  return yield* addSplits(limitOutliers(changes.sort((a, b) => b.score - a.score)), request);
+}
+
+function limitOutliers(changes: readonly RowChange[]): RowChange[] {
+  const ids = changes.flatMap(({ attribute }) => (attribute?.source === 'outlier' ? attribute.id : []));
+  const keptIds = new Set([...new Set(ids)].slice(0, maxOutliers));
+  return changes.filter(({ attribute }) => attribute?.source !== 'outlier' || keptIds.has(attribute.id));
+}
+
+/** Copies the counts that grouping needs, because the table moves on while changes are confirmed. */
+function* addSplits(changes: readonly RowChange[], request: DetectionRequest): Generator<void, CallChange[], void> {
+  const { table, start, end } = request;
+  const changesByService = Map.groupBy(changes, ({ operation }) => operation.service);
+  const results: CallChange[] = [];
+  for (const change of changes) {
+    const { kind, operation, sums, operationSums } = change;
+    const neighbors = changesByService.get(operation.service) ?? [];
+    const changedIds = new Set(neighbors.map(({ attribute }) => attribute?.id));
+    const parts = new Map<string, CallSplit>();
+    for (const [id, row] of operation.rows)
+      if (row.attribute?.source === 'dependency' || changedIds.has(id))
+        parts.set(id, splitCalls(table.computePrefixSums(row, start, end), kind, change, row.missedCalls));
+    for (const neighbor of neighbors)
+      if (neighbor.operation.serviceTotal?.id === operation.id)
+        parts.set(neighbor.operation.id, splitCalls(neighbor.operationSums, kind, change));
+    const all = splitCalls(operationSums, kind, change);
+    results.push({ ...change, splits: { all, own: splitCalls(sums, kind, change), parts } });
+    yield;
+  }
+  return results;
 }
 
 /**
@@ -144,11 +201,11 @@ export function* detectChanges(request: DetectionRequest): Generator<void, CallC
  * the other calls. The value must therefore also differ from the other calls of the operations in which it occurs.
  */
 function isConfoundedByOperation(
-  { operation, attribute, start, end, sums }: CallChange,
+  { operation, attribute, start, end, sums }: RowChange,
   operations: readonly WatchedOperation[],
   { table, start: firstMinute }: DetectionRequest,
 ): boolean {
-  if (operation.name !== null || attribute === null || attribute.isResourceAttribute) return false;
+  if (operation.name !== null || attribute === null || attribute.source === 'resource') return false;
   const [failedCalls, calls] = [sumRange(sums.failed, start, end), sumRange(sums.calls, start, end)];
   let [otherFailedCalls, otherCalls] = [0, 0];
   for (const { serviceTotal, rows } of operations) {
@@ -165,6 +222,14 @@ function isConfoundedByOperation(
     computeSignedLikelihoodRoot(failedCalls, calls, otherFailedCalls, otherCalls) <
       thresholds.failed.minScoreVsOtherValues
   );
+}
+
+/** An outlier was picked from many values, so it needs more evidence than a value that is always counted. */
+function isLastingOutlier({ kind, start, end, sums, isDistinct }: RowChange): boolean {
+  let affectedMinutes = 0;
+  for (let minute = start; minute < end; minute += 1)
+    if (sumRange(sums[kind], minute, minute + 1) > 0) affectedMinutes += 1;
+  return isDistinct && affectedMinutes >= minOutlierMinutes;
 }
 
 class OperationChangeDetector {
@@ -203,7 +268,7 @@ class OperationChangeDetector {
     return best.range;
   }
 
-  detectRateChanges(attribute: CallAttribute | null, sums: PrefixSums): CallChange[] {
+  detectRateChanges(attribute: CallAttribute | null, sums: PrefixSums): RowChange[] {
     const calls = sumAll(sums.calls);
     const isOnlyAttributeValue =
       attribute !== null && sumAll(this.#operationSums.calls) - calls <= minCallsForBreakdown;
@@ -217,9 +282,9 @@ class OperationChangeDetector {
         const score = this.#computeScore(kind, attribute === null, sums, range, bestCandidate?.score ?? 0);
         if (score > 0) bestCandidate = { range, score };
       }
-      return bestCandidate === null
-        ? []
-        : [this.#createChange(kind, attribute, sums, bestCandidate.range, bestCandidate.score)];
+      if (bestCandidate === null) return [];
+      const change = this.#createChange(kind, attribute, sums, bestCandidate.range, bestCandidate.score);
+      return attribute?.source !== 'outlier' || isLastingOutlier(change) ? [change] : [];
     });
   }
 
@@ -290,29 +355,33 @@ class OperationChangeDetector {
     sums: PrefixSums,
     range: MinuteRange,
     score: number,
-  ): CallChange {
+  ): RowChange {
     const { start, end } = range;
     const rowCounts = sums[kind];
     const getBaselineCounts = (candidateStart: number): readonly [number, number] => [
       sumAll(this.#operationSums[kind]) - sumRange(rowCounts, candidateStart, end),
       sumAll(this.#operationSums.calls) - sumRange(sums.calls, candidateStart, end),
     ];
+    const scoreFrom = (candidateStart: number): number =>
+      computeSignedLikelihoodRoot(
+        sumRange(rowCounts, candidateStart, end),
+        sumRange(sums.calls, candidateStart, end),
+        ...getBaselineCounts(candidateStart),
+      ) / (kind === 'slow' && attribute === null ? this.#dispersionScale : 1);
     const changePointRange: [number, number] = [start, start];
     for (
       let candidateStart = Math.max(1, start - changePointRadiusMinutes);
       candidateStart < Math.min(end, start + changePointRadiusMinutes);
       candidateStart += 1
     ) {
-      const candidateScore = computeSignedLikelihoodRoot(
-        sumRange(rowCounts, candidateStart, end),
-        sumRange(sums.calls, candidateStart, end),
-        ...getBaselineCounts(candidateStart),
-      );
+      const candidateScore = scoreFrom(candidateStart);
       if (candidateScore <= 0 || candidateScore ** 2 <= score ** 2 - changePointScoreMargin) continue;
       changePointRange[0] = Math.min(changePointRange[0], candidateStart);
       changePointRange[1] = Math.max(changePointRange[1], candidateStart);
     }
     const [baselineAffectedCalls, baselineCalls] = getBaselineCounts(start);
+    const own = splitCalls(sums, kind, range).during;
+    const all = splitCalls(this.#operationSums, kind, range).during;
     return {
       kind,
       operation: this.#operation,
@@ -324,16 +393,17 @@ class OperationChangeDetector {
       baseline: baselineAffectedCalls / baselineCalls,
       observed: sumRange(rowCounts, start, end) / sumRange(sums.calls, start, end),
       ...this.#computeMeanDurations(sums, range),
+      isDistinct: isSignificant(kind, own.affected, own.calls, all.affected - own.affected, all.calls - own.calls),
       sums: copyPrefixSums(sums),
       operationSums: this.#operationSums,
     };
   }
 
   /** Detects a rise in outgoing calls per request that the service handled. */
-  detectVolumeIncrease({ calls: requests }: PrefixSums): CallChange | null {
+  detectVolumeIncrease({ calls: requests }: PrefixSums): RowChange | null {
     const { calls } = this.#operationSums;
     const minuteCount = calls.length - 1;
-    let bestChange: CallChange | null = null;
+    let bestChange: RowChange | null = null;
     for (const { start, end } of this.#ranges) {
       const callCount = sumRange(calls, start, end);
       const requestCount = sumRange(requests, start, end);
@@ -358,6 +428,7 @@ class OperationChangeDetector {
         baseline,
         observed,
         ...this.#computeMeanDurations(this.#operationSums, { start, end }),
+        isDistinct: false,
         sums: this.#operationSums,
         operationSums: this.#operationSums,
       };
@@ -369,9 +440,6 @@ class OperationChangeDetector {
 /** Whether the calls go to a visible service that sends spans itself. */
 export const hasInstrumentedCallee = ({ tenant, callee }: WatchedOperation, visibility: Visibility): boolean =>
   callee !== null && visibility.allowsService(callee, tenant);
-
-export const sumRange = (sums: Float64Array, start: number, end: number): number =>
-  (sums[end] as number) - (sums[start] as number);
 
 const sumAll = (sums: Float64Array): number => sums[sums.length - 1] as number;
 

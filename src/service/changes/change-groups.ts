@@ -3,24 +3,30 @@
  * calls are already attributed to their origin, so three cases remain to be merged:
  *
  * - the same change, seen in several operations or attribute values of a service
- * - its effect on upstream services, unless that is specific to an attribute value
+ * - its effect on upstream services
  * - changed calls to an instrumented service, if that service or one downstream of it has changed
+ *
+ * In the first two cases, a change stays separate if the calls show it to be independent (independence.ts).
  */
 import type { Visibility } from '../../query/visibility.ts';
+import { sumRange } from './call-split.ts';
+import type { MinuteRange } from './call-table.ts';
+import { type CallChange, hasInstrumentedCallee, isSignificant } from './change-detection.ts';
 import {
-  sumRange,
-  type CallChange,
-  hasInstrumentedCallee,
-  isSignificant,
-  type MinuteRange,
-} from './change-detection.ts';
+  haveDisjointCalls,
+  havePeerInCommon,
+  isIndependentOf,
+  isPassedOn,
+  isSumOfNarrowerChanges,
+  persistsWithoutCallees,
+} from './independence.ts';
 
 export interface ChangeGroup {
   readonly primary: CallChange;
   readonly related: readonly CallChange[];
 }
 
-/** All changes must belong to one tenant, and `callees` is that tenant's call graph. */
+/** `changes` must belong to one tenant and be in descending order of score. `callees` is that tenant's call graph. */
 export function groupChangesByCause(
   changes: readonly CallChange[],
   callees: ReadonlyMap<string, ReadonlySet<string>>,
@@ -30,32 +36,54 @@ export function groupChangesByCause(
   const getDownstream = createDownstreamLookup(callees, (service) => visibility.allowsService(service, tenant));
   const isCallToInstrumentedService = ({ operation }: CallChange): boolean =>
     hasInstrumentedCallee(operation, visibility);
+  const changesByService = Map.groupBy(changes, ({ operation }) => operation.service);
+  const listNeighbors = (change: CallChange): CallChange[] =>
+    (changesByService.get(change.operation.service) ?? []).filter((other) => areConcurrent(change, other));
+  const listCallees = ({ operation }: CallChange): string[] =>
+    [...(callees.get(operation.service) ?? [])].filter((callee) => visibility.allowsService(callee, tenant));
+  const groups: { readonly primary: CallChange; readonly related: CallChange[] }[] = [];
+
   const isSymptomOf = (candidate: CallChange, primary: CallChange): boolean => {
-    if (candidate.start - 1 > primary.end || primary.start > candidate.end + 1 || haveDisjointCalls(candidate, primary))
-      return false;
-    const [service, causeService] = [candidate.operation.service, primary.operation.service];
+    if (!areConcurrent(candidate, primary) || haveDisjointCalls(candidate, primary)) return false;
+    const { service, callee } = candidate.operation;
+    const causeService = primary.operation.service;
+    const leadsToCause = (from: string): boolean => from === causeService || getDownstream(from).has(causeService);
     const isExplainedByPrimary = (): boolean =>
       computeOverlapFraction(candidate, primary) > 0.5 || !isSignificantWithout(candidate, primary);
-    if (isCallToInstrumentedService(candidate)) {
-      const { callee } = candidate.operation;
-      const isDownstream =
-        service === causeService ||
-        callee === causeService ||
-        (callee !== null && getDownstream(callee).has(causeService));
-      return isDownstream && isExplainedByPrimary();
+    if (isCallToInstrumentedService(candidate) && callee !== null && leadsToCause(callee))
+      return isExplainedByPrimary();
+    if (service === causeService) {
+      const neighbors = listNeighbors(candidate);
+      const primaries = groups.map((group) => group.primary).filter((other) => neighbors.includes(other));
+      return (
+        isExplainedByPrimary() &&
+        !isIndependentOf(candidate, primary, { changes: neighbors, primaries, callees: listCallees(candidate) })
+      );
     }
-    if (service === causeService) return isExplainedByPrimary();
+    if (isCallToInstrumentedService(candidate) || !leadsToCause(service)) return false;
+    if (computeOverlapFraction(candidate, primary) <= 0.7) return false;
+    // Another incident may explain what this one does not, so the calls of all changed callees are subtracted.
+    const changedCallees = listCallees(candidate).filter((name) =>
+      groups.some(
+        ({ primary: cause }) =>
+          areConcurrent(candidate, cause) &&
+          (name === cause.operation.service || getDownstream(name).has(cause.operation.service)),
+      ),
+    );
+    if (candidate.attribute !== null) return isPassedOn(candidate, changedCallees);
     return (
-      candidate.attribute === null &&
-      getDownstream(service).has(causeService) &&
-      computeOverlapFraction(candidate, primary) > 0.7
+      havePeerInCommon(candidate.operation, primary.operation) || !persistsWithoutCallees(candidate, changedCallees)
     );
   };
-  const groups: { readonly primary: CallChange; readonly related: CallChange[] }[] = [];
-  for (const candidate of [
-    ...changes.filter((change) => !isCallToInstrumentedService(change)),
-    ...changes.filter(isCallToInstrumentedService),
-  ]) {
+
+  // A cause must become a primary before its symptoms are considered, even if they score higher.
+  const getStage = (change: CallChange): number => {
+    if (isCallToInstrumentedService(change)) return 3;
+    if (isPassedOn(change, listCallees(change))) return 2;
+    return isSumOfNarrowerChanges(change, { changes: listNeighbors(change), callees: listCallees(change) }) ? 1 : 0;
+  };
+  const stages = changes.map((change) => ({ change, stage: getStage(change) }));
+  for (const { change: candidate } of stages.toSorted((a, b) => a.stage - b.stage)) {
     const group = groups.find(({ primary }) => isSymptomOf(candidate, primary));
     if (group === undefined) groups.push({ primary: candidate, related: [] });
     else group.related.push(candidate);
@@ -63,15 +91,8 @@ export function groupChangesByCause(
   return groups;
 }
 
-/**
- * Whether the changes concern different values of one attribute. A call has only one value per key, so they share no
- * calls. The versions or pods of different services are unrelated, however.
- */
-function haveDisjointCalls(first: CallChange, second: CallChange): boolean {
-  const [a, b] = [first.attribute, second.attribute];
-  if (a === null || b === null || a.key !== b.key || a.value === b.value) return false;
-  return !a.isResourceAttribute || first.operation.service === second.operation.service;
-}
+const areConcurrent = (first: MinuteRange, second: MinuteRange): boolean =>
+  first.start <= second.end + 1 && second.start <= first.end + 1;
 
 /** Returns the fraction of `range` that `other` overlaps. */
 const computeOverlapFraction = (range: MinuteRange, other: MinuteRange): number =>

@@ -15,7 +15,7 @@ import type { RaftNode } from '../../replication/raft-node.ts';
 import { allEventsFilter, type BlockEvent } from '../block-event.ts';
 import type { EventFeed } from '../events.ts';
 import { createChangeEvent, encodeChange } from './change-event.ts';
-import { isSameChange } from './same-change.ts';
+import { selectNewChanges } from './same-change.ts';
 import type { ChangeService } from './change-service.ts';
 
 export interface PublishedChange extends BlockEvent {
@@ -50,9 +50,7 @@ export class ChangePublisher {
     await replica.linearize();
     const previouslyPublished = await this.#changeService.listPublished();
     if (previouslyPublished === null) return;
-    const publishedChanges = [...previouslyPublished];
-    for (const change of detectedChanges) {
-      if (publishedChanges.some((other) => isSameChange(other, change))) continue;
+    for (const change of selectNewChanges(detectedChanges, previouslyPublished)) {
       // The change may describe deleted traces, and a deletion hides only the change events that precede it.
       if (filteredLog.tombstoneIndex !== tombstoneIndex) return;
       if (replica.controlProposer.proposeChangeEvent(encodeChange(change), term) !== 'appended') return;
@@ -63,7 +61,6 @@ export class ChangePublisher {
       const entry = await filteredLog.read(index, clock.monotonicMs() + limits.readDeadlineMs);
       // Another leader has overwritten the entry.
       if (entry.term !== term) return;
-      publishedChanges.push(change);
       const identity = { id: this.#eventFeed.formatId(index), source: this.#eventFeed.source };
       const event = createChangeEvent(change, allEventsFilter, identity);
       const isDiscarded = (): boolean =>

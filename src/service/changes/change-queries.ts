@@ -34,7 +34,7 @@ const matchAll = (...operands: readonly SpanCondition[]): TraceCondition => ({
 
 /** Whether calls with this attribute can only be counted by reading their spans. */
 export const requiresScan = (attribute: CallAttribute | null): boolean =>
-  attribute !== null && !(attribute.isResourceAttribute && attribute.key === versionKey);
+  attribute !== null && !(attribute.source === 'resource' && attribute.key === versionKey);
 
 /** Returns a query for the requests to a service. It has the same tenant condition as `callsQuery`, if any. */
 export function buildRequestsQuery(service: string, callsQuery: TraceCondition): TraceCondition {
@@ -65,12 +65,12 @@ export function buildCallsQuery(
           ...(peer === null ? [] : [matchText('to', peer.value)]),
         ];
   if (attribute === null) return matchAll(...callConditions);
-  const { key, value, isResourceAttribute } = attribute;
+  const { key, value, source } = attribute;
   const attributeCondition: SpanCondition = requiresScan(attribute)
     ? { kind: 'attribute', key, test: { kind: 'equals', text: value, isString: false } }
     : matchText('version', value);
   // An outgoing call inherits the attributes of its request, which is a different span of the trace.
-  return isResourceAttribute || isRequest
+  return source === 'resource' || isRequest
     ? matchAll(...callConditions, attributeCondition)
     : { kind: 'and', operands: [matchAll(...callConditions), matchAll(...serviceConditions, attributeCondition)] };
 }

@@ -13,12 +13,13 @@ import { sumCounts } from '../../query/counts.ts';
 import { formatQuery } from '../../query/language/format-query.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
 import { type CallSeries, type CountContext, countSpans, loadCallSeries, toTimeRange } from './call-series.ts';
-import type { MinuteRange } from './change-detection.ts';
+import type { MinuteRange } from './call-table.ts';
 import { buildRequestsQuery, removeAttribute, selectFailedCalls, selectSlowCalls } from './change-queries.ts';
 import {
   type Episode,
   findEpisodes,
   getReportedRange,
+  isChangedOutlier,
   isSharedByOtherValues,
   isSubstantial,
   type Ratio,
@@ -36,6 +37,8 @@ export interface SuspectedChange extends Pick<
   readonly range: MinuteRange;
   /** The minutes that may be counted. */
   readonly analyzedRange: MinuteRange;
+  /** Whether the attribute value was picked because of its failed or slow calls. It must then pass `isChangedOutlier`. */
+  readonly isOutlier?: boolean;
 }
 
 /** The baseline is the hour before the change. It is shorter if that has enough calls, and longer if it has too few. */
@@ -155,7 +158,7 @@ async function describeEpisodes(
   context: CountContext,
 ): Promise<DetectedChange[]> {
   const { own, operation, countedRange } = measurements;
-  const { kind, attribute, range } = suspect;
+  const { kind, attribute, range, isOutlier = false } = suspect;
   const request = {
     kind,
     series: own.series,
@@ -165,7 +168,12 @@ async function describeEpisodes(
   };
   const result = findEpisodes(request);
   if (result === null) return [];
-  const episodes = result.episodes.filter((episode) => !isSharedByOtherValues(request, episode));
+  const episodes = result.episodes.filter(
+    (episode) =>
+      !isSharedByOtherValues(request, episode) &&
+      (!isOutlier || isChangedOutlier(request, episode, result.baselineRange)),
+  );
+  if (episodes.length === 0 && isOutlier) return [];
   // If the other attribute values fared just as badly, attribute the change to the whole operation.
   const widenedSuspect = { ...suspect, attribute: null, alternatives: [] };
   if (episodes.length === 0) return describeEpisodes(widenedSuspect, { ...measurements, own: operation }, context);

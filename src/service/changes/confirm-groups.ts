@@ -10,7 +10,8 @@ import { parseQuery } from '../../query/language/parse-query.ts';
 import type { Visibility } from '../../query/visibility.ts';
 import { findAlternatives } from './alternatives.ts';
 import type { ChangeReads, CountContext } from './call-series.ts';
-import type { CallChange, MinuteRange } from './change-detection.ts';
+import type { MinuteRange } from './call-table.ts';
+import type { CallChange } from './change-detection.ts';
 import { type ChangeGroup, groupChangesByCause } from './change-groups.ts';
 import { buildCallsQuery, requiresScan } from './change-queries.ts';
 import { confirmChange, type SuspectedChange } from './confirm-change.ts';
@@ -104,6 +105,7 @@ function toSuspectedChange(
     callsQuery: buildCallsQuery(group.primary, includesTenant),
     range: { start: firstMinute + start, end: firstMinute + end },
     analyzedRange,
+    isOutlier: attribute?.source === 'outlier',
   };
 }
 

@@ -8,7 +8,8 @@
  * neither, so a change can have no end and yet be reported for past minutes only.
  */
 import { computeSignedLikelihoodRoot } from '../../query/compare/likelihood-ratio.ts';
-import type { ChangeKind, MinuteRange } from './change-detection.ts';
+import type { MinuteRange } from './call-table.ts';
+import type { ChangeKind } from './change-detection.ts';
 
 /** Failed or slow calls among all calls or, for a change in call volume, calls per request. */
 export interface Ratio {
@@ -126,6 +127,21 @@ export function isSharedByOtherValues({ series, operationSeries }: EpisodeReques
     const others = subtract(operationSeries.sum(episode.start, end), own);
     return others.total >= minComparisonCalls && compareProportions(own, others) < minSecondaryScore;
   });
+}
+
+/**
+ * Whether a value has become worse than it was, and worse than the other values. An attribute that records the outcome,
+ * such as `order.state=rejected`, is shared by all failures too, but has never had healthy calls.
+ */
+export function isChangedOutlier(
+  { series, operationSeries }: EpisodeRequest,
+  { start, end }: MinuteRange,
+  baselineRange: MinuteRange,
+): boolean {
+  const own = series.sum(start, end);
+  const others = subtract(operationSeries.sum(start, end), own);
+  const history = series.sum(baselineRange.start, baselineRange.end);
+  return compareProportions(own, history) >= minSecondaryScore && compareProportions(own, others) >= minScore;
 }
 
 const compareProportions = (a: Ratio, b: Ratio): number =>

@@ -1,9 +1,11 @@
 /**
  * Automatically selects the request attributes that identify the customer of a request, such as `customer.id`.
  * A key qualifies if its value is the same on all requests of a trace that have it, and its cardinality is low. Thread
- * names and client addresses do not qualify.
+ * names and client addresses do not qualify. Each value of a selected key gets a row. The application's other
+ * attributes are watched for outliers (outlier-values.ts).
  */
-import { type CallAttribute, isRequest, type WatchedSpan } from './watched-span.ts';
+import { hashText } from '../../query/accumulators/distinct-sketch.ts';
+import { type CallAttribute, type HashedAttribute, isRequest, type WatchedSpan } from './watched-span.ts';
 
 interface KeyStats {
   /** How often the key recurred on a later request of the same trace, and how often its value then differed. */
@@ -26,8 +28,19 @@ const tracesPerInitialSelection = 50;
 /** These attributes record the outcome of a request, so they would trivially explain every failure. */
 const outcomeKeyPattern =
   /^(?:http\.(?:response\.)?status_code|error(?:\..*)?|exception\..*|otel\.status.*|rpc\..*status_code)$/;
+/**
+ * The conventions for protocols and runtimes. Their values describe how a request was served, and not for whom, and
+ * many of them depend on its outcome.
+ */
+const protocolKeyPattern =
+  /^(?:https?|url|net|network|server|client|peer|user_agent|tls|rpc|grpc|messaging|db|thread|code|process|otel|sampler|sampling)\./;
+const isApplicationKey = (key: string): boolean => !protocolKeyPattern.test(key) && !outcomeKeyPattern.test(key);
+/** Limits the work for each call. */
+const maxOutlierKeys = 16;
 
 export class RequestKeySelector {
+  /** Caches whether each key is one of the application's own. */
+  readonly #isApplicationKey = new Map<string, boolean>();
   #selectedKeys: readonly string[] = [];
   /** Keyed by attribute key, then by value. */
   #internedAttributes = new Map<string, Map<string, CallAttribute>>();
@@ -64,13 +77,26 @@ export class RequestKeySelector {
     return selectedAttributes;
   }
 
+  /** Returns the application's attributes of a request whose keys are not selected. */
+  getOutlierCandidates(attributes: ReadonlyMap<string, string>): readonly HashedAttribute[] {
+    if (this.#isApplicationKey.size > maxKeys) this.#isApplicationKey.clear();
+    const candidates: HashedAttribute[] = [];
+    for (const [key, value] of attributes) {
+      if (!this.#isApplicationKey.getOrInsertComputed(key, isApplicationKey) || this.#selectedKeys.includes(key))
+        continue;
+      candidates.push({ id: `${key}=${value}`, key, value, source: 'outlier', hash: hashText(value) });
+      if (candidates.length === maxOutlierKeys) break;
+    }
+    return candidates;
+  }
+
   #intern(key: string, value: string): CallAttribute {
     // A selected key can start to carry unbounded values, such as IDs, at any time.
     if (this.#internedCount === maxInternedAttributes) {
       this.#internedAttributes = new Map();
       this.#internedCount = 0;
     }
-    const attribute = { id: `${key}=${value}`, key, value, isResourceAttribute: false };
+    const attribute: CallAttribute = { id: `${key}=${value}`, key, value, source: 'request' };
     const byValue = this.#internedAttributes.get(key) ?? new Map<string, CallAttribute>();
     this.#internedAttributes.set(key, byValue.set(value, attribute));
     this.#internedCount += 1;

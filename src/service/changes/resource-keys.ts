@@ -95,5 +95,5 @@ function rankKey(key: string): number {
 const pickAttributes = ({ attributes }: WatchedResource, keys: readonly string[]): CallAttribute[] =>
   keys.flatMap((key) => {
     const value = attributes.get(key);
-    return value === undefined ? [] : [{ id: `${key}=${value}`, key, value, isResourceAttribute: true }];
+    return value === undefined ? [] : [{ id: `${key}=${value}`, key, value, source: 'resource' }];
   });

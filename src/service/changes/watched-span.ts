@@ -16,11 +16,36 @@ export interface StringAttribute {
 
 /** An attribute by which the calls of an operation are broken down. */
 export interface CallAttribute extends StringAttribute {
-  /** `key=value` */
+  /** Unique within an operation. */
   readonly id: string;
-  /** True for an attribute of the resource, and false for one of the request span. */
-  readonly isResourceAttribute: boolean;
+  /**
+   * - `resource`: an attribute of the resource
+   * - `request`: an attribute of the request span, whose values all have a row
+   * - `outlier`: any other attribute of the request span, whose value has a row only once it stands out
+   * - `dependency`: not an attribute of the spans, but the fact that a dependency of the request failed or was slow
+   */
+  readonly source: 'resource' | 'request' | 'outlier' | 'dependency';
 }
+
+/** An attribute whose value may turn out to be an outlier. */
+export interface HashedAttribute extends CallAttribute {
+  /** The hash of the value. */
+  readonly hash: number;
+}
+
+const toDependencyAttribute = (key: string, value: string): CallAttribute => ({
+  id: `\0${key}\0${value}`,
+  key,
+  value,
+  source: 'dependency',
+});
+
+/** Marks a request in which a call to this address failed or was slow. Calls without an address count as one. */
+export const toPeerAttribute = (peer: StringAttribute | null): CallAttribute =>
+  toDependencyAttribute('peer', peer?.value ?? '');
+
+/** Marks a request in which this service failed or was slow, as measured by either side. */
+export const toCalleeAttribute = (service: string): CallAttribute => toDependencyAttribute('callee', service);
 
 export interface WatchedSpan {
   readonly resource: WatchedResource;

@@ -17,6 +17,7 @@ import { emptyLog, type Entry, type LogIndex } from '../../raft/types.ts';
 import { CallCounter } from './call-counter.ts';
 import { CallTable, retainedMinutes } from './call-table.ts';
 import { FrameSampler } from './frame-sampler.ts';
+import { OutlierTracker } from './outlier-values.ts';
 import { countingDelayMs, lateAfterMs, TraceAssembler } from './trace-assembler.ts';
 import { openWatchedBlock, type WatchedEntry } from './watched-entries.ts';
 
@@ -74,6 +75,7 @@ export class WatchState {
   #caughtUpAtMs = 0;
   /** Keyed by tenant. */
   readonly #counters = new Map<string, CallCounter>();
+  readonly #outliers = new OutlierTracker(this.table);
   readonly #sampler = new FrameSampler();
   readonly #assembler = new TraceAssembler();
 
@@ -151,7 +153,7 @@ export class WatchState {
   *#advanceTo(timeMs: number): Generator<void, void, void> {
     for (const trace of this.#assembler.takeCompleted(timeMs)) {
       const tenant = trace[0]?.resource.tenant ?? defaultTenant;
-      const counter = this.#counters.getOrInsertComputed(tenant, () => new CallCounter(this.table));
+      const counter = this.#counters.getOrInsertComputed(tenant, () => new CallCounter(this.table, this.#outliers));
       counter.add(trace, timeMs);
       yield;
     }

@@ -92,6 +92,13 @@ test('merges the same change from two cells into one, and lists ongoing changes 
   expect(unconfirmed).toBe(0);
 });
 
+test('keeps a second change of a service that only one cell reports', async () => {
+  const calls = 'service:cart kind:server k8s.pod.name=cart-3';
+  const pod = { ...failing, attribute: { key: 'k8s.pod.name', value: 'cart-3' }, q: `${calls} error`, qOf: calls };
+  const { changes } = await readChanges([[{ ...failing, spans: 2 }], [failing, pod]]);
+  expect(changes.map(({ attribute }) => attribute?.value)).toEqual(['1.1', 'cart-3']);
+});
+
 test('keeps a change ongoing that only one cell considers over', async () => {
   const { changes } = await readChanges([[{ ...failing, untilMs: faultMs + 5 * minuteMs }], []]);
   expect(changes.map((change) => [formatChange(change), change.untilMs])).toEqual([[failingHeadline, null]]);

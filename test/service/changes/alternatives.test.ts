@@ -13,7 +13,7 @@ const limitsCheck = createOperation('limits', null);
 /** Creates a one-minute change with the given numbers of calls and failures. */
 function createChange(calls: number, failed: number, key: string | null, operation = limitsCheck): CallChange {
   const column = (count: number): Float64Array => Float64Array.of(0, count);
-  const attribute = key === null ? null : { id: key, key, value: 'x', isResourceAttribute: true };
+  const attribute = key === null ? null : { id: key, key, value: 'x', source: 'resource' };
   const sums = { calls: column(calls), failed: column(failed), slow: column(0), logDuration: column(0) };
   return { kind: 'failed', operation, attribute, start: 0, end: 1, sums, durationMs: 16 } as unknown as CallChange;
 }

@@ -17,7 +17,7 @@ const tenant = (value: string): CallAttribute => ({
   id: `tenant=${value}`,
   key: 'tenant',
   value,
-  isResourceAttribute: false,
+  source: 'request',
 });
 const call = (minute: number) => ({ minute, hasFailed: minute % 2 === 0, isSlow: false, durationMs: 4 });
 
@@ -103,4 +103,22 @@ test("keeps the rows of a quiet tenant while another tenant's busier rows fill t
   }
   expect(table.operations.size).toBeLessThan(5_000);
   expect(quiet).toMatchObject({ isEvicted: false, callCount: 1 });
+});
+
+test("keeps an outlier's small row in a full table, but does not let many outliers displace larger rows", () => {
+  const table = new CallTable();
+  table.advanceTo(startMinute);
+  const pay = table.getOperation(labels('shop', 'pay'));
+  for (let count = 0; count < 30; count += 1) table.add(pay, [tenant('birch')], call(startMinute));
+  const addOutlier = (value: string, calls: number): void => {
+    const outlier = { ...tenant(value), source: 'outlier' } as const;
+    table.addOutlierRow(pay, outlier, 3);
+    for (let count = 0; count < calls; count += 1) table.add(pay, [outlier], call(startMinute));
+  };
+  addOutlier('globex', 2);
+  for (let id = 0; id < 5_000; id += 1)
+    for (let count = 0; count < 3; count += 1) table.add(pay, [tenant(`t${id}`)], call(startMinute));
+  for (let id = 0; id < 5_000; id += 1) addOutlier(`outlier ${id}`, 1);
+  expect(pay.rows.size).toBeLessThan(5_000);
+  expect([...pay.rows.keys()]).toEqual(expect.arrayContaining(['tenant=globex', 'tenant=birch']));
 });

@@ -90,7 +90,7 @@ test.each([
       const value = ['a', 'b', 'c'][n % 10];
       const name = value === undefined ? 'browse' : 'checkout';
       const operation = table.getOperation({ service: 'shop', name, kind: 2, peer: null, isRequest: true });
-      const attributes = value === undefined ? [] : [{ id: value, key: 'customer', value, isResourceAttribute: false }];
+      const attributes = value === undefined ? [] : [{ id: value, key: 'customer', value, source: 'request' as const }];
       const hasFailed = minute >= end - 10 && n < 50 && failingCustomers.includes(value ?? '');
       for (const target of [operation, operation.serviceTotal])
         if (target !== null) table.add(target, attributes, { minute, hasFailed, isSlow: false, durationMs: 4 });

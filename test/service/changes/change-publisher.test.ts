@@ -82,6 +82,18 @@ test('publishes a change once, across nodes, restarts and leader changes', async
   expect(await readEvents(cluster, leader, {}, new Set(['cards']))).toEqual([]);
 });
 
+test('publishes a second incident of a service, but not a new description of the first', async () => {
+  const { cluster } = await startReadyCluster(1_000);
+  const pod = { ...failing, attribute: { key: 'k8s.pod.name', value: 'cards-1' } };
+  const customer = { ...failing, attribute: { key: 'customer.id', value: 'globex' } };
+  expect(await publishOnAllNodes(cluster, [failing])).toEqual(['cards']);
+  expect(await publishOnAllNodes(cluster, [pod])).toEqual([]);
+  expect(await publishOnAllNodes(cluster, [customer, failing])).toEqual(['cards']);
+  expect(await publishOnAllNodes(cluster, [pod, customer])).toEqual([]);
+  const published = await cluster.scheduler.complete(cluster.nodes[0].runningStore.changes.listPublished());
+  expect(published).toEqual([failing, customer]);
+});
+
 deepTest('publishes nothing from a leader without a quorum, and once from the next leader', async () => {
   const { cluster, leader, followers } = await startReadyCluster(1_000);
   await publishOnAllNodes(cluster, []);

@@ -3,59 +3,23 @@
  * change, `spans` counts the affected calls, and `of` the calls or requests among which they occurred.
  */
 import { afterEach, expect, test, vi } from 'vitest';
-import type { ChangesResponse, DetectedChange } from '../../../src/common/api-types.ts';
+import type { DetectedChange } from '../../../src/common/api-types.ts';
 import { QuorateError } from '../../../src/common/errors.ts';
 import { formatChange } from '../../../src/common/format-change.ts';
-import { limits } from '../../../src/common/limits.ts';
 import { minuteMs } from '../../../src/common/units.ts';
-import { decodeJsonExport } from '../../../src/otlp/json/json-decode.ts';
-import type { ServiceSet } from '../../../src/otlp/services.ts';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { allTime } from '../../../src/query/time/time-range.ts';
 import { FrameSampler } from '../../../src/service/changes/frame-sampler.ts';
 import type { WatchedSpan } from '../../../src/service/changes/watched-span.ts';
-import type { ExportSource } from '../../../src/service/ingest.ts';
 import { StatisticsService } from '../../../src/service/statistics.ts';
 import { epochMs } from '../../sim/platform/clock.ts';
-import { StoreCluster } from '../store-cluster.ts';
 import { type CartFault, type CartRequest, faultMinute, generateCartTraffic, trafficMinutes } from './cart-traffic.ts';
-import { toJsonExport } from './span-export.ts';
+import { startNode, tracesPerExport } from './change-node.ts';
 
 const startMs = epochMs - trafficMinutes * minuteMs;
 const toMinute = (ms: number): number => (ms - startMs) / minuteMs;
-const tracesPerExport = 48;
 
 afterEach(() => void vi.restoreAllMocks());
-
-async function startNode() {
-  const cluster = new StoreCluster({ logVerifyBytes: 1e6 });
-  const [node] = cluster.nodes;
-  node.members = new Map([[node.id, node.address]]);
-  await cluster.start(node);
-  await cluster.waitUntilCaughtUp();
-  // The last minute of the traffic must be complete.
-  await cluster.runFor(20_000);
-  return {
-    cluster,
-    node,
-    async write(traces: readonly (readonly WatchedSpan[])[], source: ExportSource = {}): Promise<void> {
-      for (let index = 0; index < traces.length; index += tracesPerExport) {
-        const body = JSON.stringify(toJsonExport(traces.slice(index, index + tracesPerExport), 0));
-        await cluster.scheduler.complete(
-          node.runningStore.write(decodeJsonExport(Buffer.from(body), limits).request, source),
-        );
-      }
-    },
-    async read(services: ServiceSet = null): Promise<ChangesResponse> {
-      for (let attempt = 0; attempt < 50; attempt += 1) {
-        await cluster.runFor(1_000);
-        const response = await cluster.scheduler.complete(node.runningStore.changes.read({ services }));
-        if (!response.isReading) return response;
-      }
-      throw new Error('the node did not catch up with the log');
-    },
-  };
-}
 
 /** Returns the headline, followed by the minutes of the change as `start-end`, or as `start-` if it has not ended. */
 const describeChange = (change: DetectedChange): string =>

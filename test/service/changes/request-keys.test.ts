@@ -19,7 +19,7 @@ test('interns the attribute of a tenant, and evicts it after many other values',
   }
   const getAttributes = (tenant: string) => keys.getAttributes(request({ tenant, thread: '1', id: '1' }).attributes);
   const [first, ...others] = getAttributes('t1');
-  expect([first, others]).toEqual([{ id: 'tenant=t1', key: 'tenant', value: 't1', isResourceAttribute: false }, []]);
+  expect([first, others]).toEqual([{ id: 'tenant=t1', key: 'tenant', value: 't1', source: 'request' }, []]);
   expect(getAttributes('t1')[0]).toBe(first);
   for (let id = 0; id < 2_000; id += 1) expect(getAttributes(`id ${id}`)[0]?.value).toBe(`id ${id}`);
   expect(getAttributes('t1')[0]).not.toBe(first);
