@@ -27,8 +27,8 @@ const pollIntervalMs = 1_000;
 /** Bounds how long a build can delay retention. */
 const buildTimeoutMs = 60_000;
 const retryDelayMs = 10_000;
-/** While the CPUs are contended, the job rests this many times as long as it has worked. */
-const contendedRestFactor = 4;
+/** While writes compete for the CPUs, the job rests as long as it has worked, up to this time. */
+const maxRestMs = 2_000;
 /** A window waits for its packs only if they are due within this time. */
 const maxPackWaitMs = 4 * limits.packAfterMs;
 const tablesPerMerge = 64;
@@ -113,10 +113,11 @@ export class EdgeTableBuilder {
   }
 
   async #buildAll(): Promise<void> {
-    const { platform } = this.#views.node.context;
+    const { platform, log } = this.#views.node.context;
     const { clock } = platform;
     for (let table = this.#plan(); table !== undefined; table = this.#plan()) {
       const startMs = clock.monotonicMs();
+      const lastIndex = log.last.index;
       const { first, last } = table;
       await this.#build(table).catch((error: unknown) => {
         // A rebuild of the index, or a shutdown, interrupts reads.
@@ -126,8 +127,8 @@ export class EdgeTableBuilder {
       // This has no effect if the table has been stored.
       this.#retryTimesMs.set(toKey(table), clock.monotonicMs() + retryDelayMs);
       if (this.job.isStopped) return;
-      const isContended = platform.isCpuContended?.() === true;
-      await this.#sleeper.sleep(isContended ? contendedRestFactor * (clock.monotonicMs() - startMs) : 0);
+      const isContended = log.last.index > lastIndex && platform.isCpuContended?.() === true;
+      await this.#sleeper.sleep(isContended ? Math.min(maxRestMs, clock.monotonicMs() - startMs) : 0);
     }
   }
 

@@ -54,12 +54,20 @@ export const spanLabelProjection: SpanProjection = { fieldTags: [kindTag, status
 /** Decides the labels of every span, but nearly every URL forms a class of its own. */
 export const fullSpanLabelProjection: SpanProjection = { ...spanLabelProjection, attributeKeys: peerKeys };
 
-export const readSpanLabels = (scope: BlockScope, bytes: Uint8Array, fields: SpanFields): SpanLabels => ({
+export const readScopeLabels = (scope: BlockScope): Pick<SpanLabels, 'tenant' | 'service'> => ({
   tenant: readTenant(scope),
   service: decodeServiceName(scope),
+});
+
+export const readFieldLabels = (bytes: Uint8Array, fields: SpanFields): Omit<SpanLabels, 'tenant' | 'service'> => ({
   isServer: fields.kind === spanKind.server,
   isError: fields.statusCode === statusCode.error,
   peer: readSpanPeer(bytes, fields),
+});
+
+export const readSpanLabels = (scope: BlockScope, bytes: Uint8Array, fields: SpanFields): SpanLabels => ({
+  ...readScopeLabels(scope),
+  ...readFieldLabels(bytes, fields),
 });
 
 /** Returns what the join needs to know about the spans that have these labels and this span kind. */

@@ -1,7 +1,5 @@
 /** Reads what the join of the service map needs from the spans of some blocks, without assembling them. */
-import { canHavePeerAddress } from '../../otlp/address-keys.ts';
 import { traceIdBytes } from '../../otlp/constants.ts';
-import { readPeerAddress } from '../../otlp/peer-address.ts';
 import type { WaitingJob } from '../../platform/waiting-job.ts';
 import type { LogIndex } from '../../raft/types.ts';
 import { type Fingerprint, FingerprintTable } from '../../store/blocks/fingerprint.ts';
@@ -18,8 +16,8 @@ import type { MarkedBlock, TaskSegment } from '../tasks/scan-protocol.ts';
 import { defineScanTask } from '../tasks/scan-session.ts';
 import type { Selection } from '../tasks/selection.ts';
 import { no } from '../vector/vector-constants.ts';
-import { fullSpanLabelProjection, readSpanLabels, spanLabelProjection, type SpanLabels } from './call-labels.ts';
-import { ClassEvaluator } from './class-evaluator.ts';
+import { fullSpanLabelProjection, spanLabelProjection } from './call-labels.ts';
+import { RoleTable, type SpanRole } from './role-table.ts';
 
 /** The words of a span. A root has its own ID as that of its parent. */
 export const spanWords = { id: 0, parentId: 2, trace: 4, role: 5, count: 6 } as const;
@@ -28,11 +26,6 @@ export const spanWords = { id: 0, parentId: 2, trace: 4, role: 5, count: 6 } as 
  * until the one at `endPosition`, which has its finished version, or is Infinity.
  */
 export const spanNumbers = { minute: 0, offsetNs: 1, durationNs: 2, position: 3, endPosition: 4, count: 5 } as const;
-
-export interface SpanRole {
-  readonly labels: SpanLabels;
-  readonly kind: number;
-}
 
 /** Spans in log order. Entries are identified by their *position*: see `LogOrder` in edge-join.ts. */
 export interface CallSpans {
@@ -101,18 +94,7 @@ class CallSpanReader {
   readonly #traceIds = new ByteWriter();
   readonly #fingerprints: number[] = [];
   #oldestOriginal = Infinity;
-  readonly #roles: SpanRole[] = [];
-  /** Per role: whether its spans can have a peer, but have no primary address. */
-  readonly #lacksAddress: boolean[] = [];
-  readonly #roleIds = new Map<string, number>();
-  readonly #evaluator = new ClassEvaluator((scope, bytes, fields) => {
-    const role = { labels: readSpanLabels(scope, bytes, fields), kind: fields.kind };
-    const lacksAddress = canHavePeerAddress(fields.kind) && readPeerAddress(bytes, fields, 'primary').length === 0;
-    return this.#roleIds.getOrInsertComputed(JSON.stringify([role, lacksAddress]), () => {
-      this.#lacksAddress.push(lacksAddress);
-      return this.#roles.push(role) - 1;
-    });
-  });
+  readonly #roleTable = new RoleTable();
 
   constructor({ offset, traces }: CallSpanParams) {
     this.#offset = offset;
@@ -128,19 +110,23 @@ class CallSpanReader {
     const first = this.count;
     const slots = yield* this.#addRows(pack, selection, originals);
     const { scopes } = yield* reader.read(scopeColumn);
+    const words = this.#words;
+    const roleTable = this.#roleTable;
     for (const spec of [roleColumn, fullRoleColumn]) {
       const isPending = (span: number): boolean =>
         spec === roleColumn ||
-        this.#lacksAddress[this.#words[spanWords.count * span + spanWords.role] as number] === true;
-      if (!slots.some((_, span) => isPending(first + span))) return;
+        (roleTable.roles[words[spanWords.count * (first + span) + spanWords.role] as number] as SpanRole).needsFallback;
+      if (!slots.some((_, span) => isPending(span))) return;
       const classes = yield* spec.build(pack, reader);
       const classRoles = new Int32Array(classes.classCount).fill(-1);
+      const setRole = (span: number): void => {
+        const spanClass = classes.codes[slots[span] as number] as number;
+        if (classRoles[spanClass] === -1) classRoles[spanClass] = roleTable.add(scopes, classes, spanClass);
+        words[spanWords.count * (first + span) + spanWords.role] = classRoles[spanClass] as number;
+      };
       for (let span = 0; span < slots.length; span += 1) {
         if (span % rowsPerYield === 0) yield;
-        if (!isPending(first + span)) continue;
-        const spanClass = classes.codes[slots[span] as number] as number;
-        if (classRoles[spanClass] === -1) classRoles[spanClass] = this.#evaluator.evaluate(scopes, classes, spanClass);
-        this.#words[spanWords.count * (first + span) + spanWords.role] = classRoles[spanClass] as number;
+        if (isPending(span)) setRole(span);
       }
     }
   }
@@ -215,7 +201,7 @@ class CallSpanReader {
       count,
       words: this.#words.slice(0, spanWords.count * count),
       numbers: this.#numbers.slice(0, spanNumbers.count * count),
-      roles: this.#roles,
+      roles: this.#roleTable.roles,
       traceIds: this.#traceIds.bytes.slice(),
       fingerprints: Float64Array.from(this.#fingerprints),
       oldestOriginal: this.#oldestOriginal,

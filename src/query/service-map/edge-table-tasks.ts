@@ -168,7 +168,7 @@ class TableJoin {
         if ((numbers[number + spanNumbers.endPosition] as number) <= position) continue;
         if (words[word + spanWords.trace] !== trace) {
           trace = words[word + spanWords.trace] as number;
-          join.setTrace(traceIds, traceIdBytes * trace, 0);
+          join.setTrace(traceIds, traceIdBytes * trace);
         }
         rowSpans[join.size] = firstSpan + span;
         isRoot[join.size] = isRootSpan(spans, span) ? 1 : 0;
@@ -183,7 +183,6 @@ class TableJoin {
     }
     const labels = new Int32Array(this.#spanCount).fill(noLabel);
     yield* join.join(
-      0,
       (role, _, links, row) => (labels[rowSpans[row] as number] = this.#getLabel(role, links, isRoot[row] === 1)),
       (hidden, visible, alsoVisible) =>
         this.writer.addCaveat('ambiguous', [hidden.tenant, hidden.service, visible.service, alsoVisible.service]),

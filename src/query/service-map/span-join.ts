@@ -1,6 +1,6 @@
 /**
  * A hash join of spans with their parents, which also finds the services that answered each call. Spans wait in typed
- * arrays until their trace is complete, so the join does not depend on how they were stored. Resent spans are dropped.
+ * arrays until they are joined, so the join does not depend on how they were stored. Resent spans are dropped.
  *
  * Only the spans of one tenant are joined. call-labels.ts defines the terms *call span*, *entry span* and *callee*.
  *
@@ -48,11 +48,10 @@ const parentKeyWord = 2;
 const roleWord = 4;
 const startTimeWord = 5;
 const isCountedWord = 6;
-const lastSegmentWord = 7;
-const wordsPerRow = 8;
+const wordsPerRow = 7;
 
 const noRow = -1;
-/** A sentinel in `#parents` for a row that is a duplicate or whose trace is incomplete. */
+/** A sentinel in `#parents` for a row that is a duplicate. */
 const skippedRow = -2;
 /** The maximum number of levels between a call and its callee, which bounds the work for deep or cyclic traces. */
 const maxCalleeDepth = 64;
@@ -72,26 +71,22 @@ export class SpanJoin<Role extends JoinRole> {
   #durationsNs = new Float64Array(0);
   #traceHashHigh = 0;
   #traceHashLow = 0;
-  #lastSegment = 0;
 
   /** The caller may append to `roles`. */
   constructor(roles: readonly Role[]) {
     this.#roles = roles;
   }
 
-  /**
-   * Selects the trace of the spans that follow. `lastSegment` is the last segment of the scan that has spans of the
-   * trace: none of them may be added after `join(lastSegment)`.
-   */
-  setTrace(bytes: Buffer, traceIdOffset: number, lastSegment: number): void {
-    let [high, low] = [0, 0];
+  /** Selects the trace of the spans that follow. */
+  setTrace(bytes: Buffer, traceIdOffset: number): void {
+    let high = 0;
+    let low = 0;
     for (let offset = traceIdOffset; offset < traceIdOffset + 16; offset += 8) {
       high = mix32(high ^ bytes.readInt32LE(offset) ^ mix32(low + 1)) | 0;
       low = mix32(low ^ bytes.readInt32LE(offset + 4) ^ high) | 0;
     }
     this.#traceHashHigh = high ^ mix32(low);
     this.#traceHashLow = low;
-    this.#lastSegment = lastSegment;
   }
 
   /** Adds a span, which `setDetails` must complete. For a root span, both offsets are equal. */
@@ -103,7 +98,6 @@ export class SpanJoin<Role extends JoinRole> {
     words[start + keyWord + 1] = ids.getInt32(spanIdOffset + 4) ^ this.#traceHashLow;
     words[start + parentKeyWord] = ids.getInt32(parentIdOffset) ^ this.#traceHashHigh;
     words[start + parentKeyWord + 1] = ids.getInt32(parentIdOffset + 4) ^ this.#traceHashLow;
-    words[start + lastSegmentWord] = this.#lastSegment;
     this.size += 1;
   }
 
@@ -129,30 +123,17 @@ export class SpanJoin<Role extends JoinRole> {
     [this.#durationsNs, this.#words] = [durationsNs, words];
   }
 
-  /** Visits the counted spans of the traces that end by `segment`, and removes those traces. */
-  *join(
-    segment: number,
-    visit: JoinVisitor<Role>,
-    visitAmbiguity?: AmbiguityVisitor<Role>,
-  ): Generator<void, void, void> {
-    const [words, durationsNs] = [this.#words, this.#durationsNs];
-    const isComplete = (row: number): boolean => (words[wordsPerRow * row + lastSegmentWord] as number) <= segment;
-    const links = new SpanLinks(words, durationsNs.subarray(0, this.size), this.#roles, this.#arena, this.#calleeSets);
-    yield* this.#visitRows((row) => (isComplete(row) ? links.insert(row) : links.skip(row)));
+  /** Visits the counted spans, and removes all spans. */
+  *join(visit: JoinVisitor<Role>, visitAmbiguity?: AmbiguityVisitor<Role>): Generator<void, void, void> {
+    const durationsNs = this.#durationsNs.subarray(0, this.size);
+    const links = new SpanLinks(this.#words, durationsNs, this.#roles, this.#arena, this.#calleeSets);
+    yield* this.#visitRows((row) => links.insert(row));
     yield* this.#visitRows((row) => links.findParent(row));
     if (links.hasSharedIds && visitAmbiguity !== undefined)
       yield* this.#visitRows((row) => links.findAmbiguities(row, visitAmbiguity));
     yield* this.#visitRows((row) => links.answerCalls(row));
     yield* this.#visitRows((row) => links.visit(row, visit));
-    let size = 0;
-    yield* this.#visitRows((row) => {
-      if (isComplete(row)) return;
-      for (let word = 0; word < wordsPerRow; word += 1)
-        words[wordsPerRow * size + word] = words[wordsPerRow * row + word] as number;
-      durationsNs[size] = durationsNs[row] as number;
-      size += 1;
-    });
-    this.size = size;
+    this.size = 0;
   }
 
   *#visitRows(visit: (row: number) => void): Generator<void, void, void> {
@@ -226,10 +207,6 @@ class SpanLinks<Role extends JoinRole> {
     this.#answerFlags = arena.allocate(rowCount).fill(0);
   }
 
-  skip(row: number): void {
-    this.#parents[row] = skippedRow;
-  }
-
   insert(row: number): void {
     const slots = this.#slots;
     const key = wordsPerRow * row + keyWord;
@@ -239,8 +216,8 @@ class SpanLinks<Role extends JoinRole> {
       if (!this.#hasKey(other, key)) continue;
       this.hasSharedIds = true;
       if (this.#getRole(other).isCallee !== this.#getRole(row).isCallee) continue;
-      if (this.#isCopy(row, other)) return this.skip(row);
-      if (!this.#precedes(row, other)) return;
+      if (this.#isCopy(row, other)) this.#parents[row] = skippedRow;
+      if (this.#parents[row] === skippedRow || !this.#precedes(row, other)) return;
       break;
     }
     slots[slot] = row + 1;
@@ -249,7 +226,7 @@ class SpanLinks<Role extends JoinRole> {
   #isCopy(row: number, otherRow: number): boolean {
     const format = (source: number): string => {
       const start = wordsPerRow * source;
-      return `${this.#words.subarray(start, start + lastSegmentWord).join()} ${this.#durationsNs[source]}`;
+      return `${this.#words.subarray(start, start + wordsPerRow).join()} ${this.#durationsNs[source]}`;
     };
     const { size } = this.#collidingSpans.add(format(otherRow));
     return this.#collidingSpans.add(format(row)).size === size;

@@ -28,7 +28,7 @@ function* joinSpans(spans: readonly SpanSlice[]): Generator<void, Map<SpanSlice,
     join.setDetails(role, startLow, durationNs, true);
   });
   const relatives = new Map<SpanSlice, RelativeServices>();
-  yield* join.join(Infinity, ({ id }, _, links) => relatives.set(spans[id] as SpanSlice, toRelatives(links)));
+  yield* join.join(({ id }, _, links) => relatives.set(spans[id] as SpanSlice, toRelatives(links)));
   return relatives;
 }
 

@@ -1,6 +1,9 @@
 /** A simulated cluster that receives spans, and checks its service map against the oracle of naive-calls.ts. */
 import { expect, onTestFinished } from 'vitest';
 import { limits } from '../../../src/common/limits.ts';
+import { parseMeasure } from '../../../src/common/measures.ts';
+import { parseQuery } from '../../../src/query/language/parse-query.ts';
+import { measureSpans } from '../../../src/service/measure-spans.ts';
 import type { ReadAccess } from '../../../src/otlp/services.ts';
 import { toLabelKey } from '../../../src/query/service-map/call-labels.ts';
 import type { CallRow, CallRows } from '../../../src/query/service-map/call-rows.ts';
@@ -95,6 +98,24 @@ export class CallCluster {
   async read(node = this.node, access = defaultAccess, time = allTime): Promise<CallRows> {
     const { statistics } = node.runningStore.getScopedReadApi(access);
     return (await this.cluster.scheduler.complete(statistics.readCallRows(null, time))).result;
+  }
+
+  /** Checks that the query of an edge selects as many spans as the edge counts. */
+  async checkEdgeQuery(
+    access: ReadAccess,
+    time: TimeRangeNs,
+    pick: <Edge>(edges: readonly Edge[]) => Edge,
+  ): Promise<void> {
+    const { edges } = buildServiceMap(await this.read(this.node, access, time), { at: null, hops: 1 });
+    if (edges.length === 0) return;
+    const { query = '', calls, errors } = pick(edges);
+    const reads = this.node.runningStore.getScopedReadApi(access);
+    const count = async (text: string): Promise<unknown> => {
+      const request = { traces: parseQuery(text).traces, time, measures: [parseMeasure('count')], by: [] };
+      const { result } = await this.cluster.scheduler.complete(measureSpans(reads, null, request));
+      return result.total.values[0];
+    };
+    expect([await count(query), await count(`${query} error`)], query).toEqual([calls, errors]);
   }
 
   /** Returns the numbers of tables that the read has used. */

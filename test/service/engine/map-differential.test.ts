@@ -117,6 +117,14 @@ class Scenario {
     return { fromNs: bounds[0] as bigint, toNs: bounds[1] as bigint };
   }
 
+  #pickAccess(): ReadAccess {
+    const random = this.#random;
+    return {
+      tenants: new Set(random.pick([tenants, [random.pick(tenants)]])),
+      services: random.below(2) === 0 ? null : new Set(services.filter(() => random.below(3) > 0)),
+    };
+  }
+
   async check(
     label: string,
     rounds = 4,
@@ -125,10 +133,7 @@ class Scenario {
     const random = this.#random;
     for (const node of this.#sent.length === 0 ? [] : nodes)
       for (let round = 0; round < rounds; round += 1) {
-        const access: ReadAccess = {
-          tenants: new Set(random.pick([tenants, [random.pick(tenants)]])),
-          services: random.below(2) === 0 ? null : new Set(services.filter(() => random.below(3) > 0)),
-        };
+        const access = this.#pickAccess();
         const counts = await this.calls.check(node, access, random.below(3) === 0 ? allTime : this.#pickTime(), label);
         for (const source of ['hour', 'window', 'joined'] as const) this.counts[source] += counts[source];
       }
@@ -143,6 +148,8 @@ class Scenario {
       expect(hour + window, label).toBeGreaterThan(joined);
     }
     await this.check(label);
+    for (let round = 0; round < 8; round += 1)
+      await calls.checkEdgeQuery(this.#pickAccess(), this.#pickTime(), (edges) => this.#random.pick(edges));
   }
 }
 
