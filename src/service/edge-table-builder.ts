@@ -23,7 +23,6 @@ import { hasIndexInRange } from '../store/log/sorted-indexes.ts';
 import { raftLogName } from '../store/segments/segment-cache.ts';
 import type { ReadViewFactory } from './views/read-views.ts';
 
-const pollIntervalMs = 1_000;
 /** Bounds how long a build can delay retention. */
 const buildTimeoutMs = 60_000;
 const retryDelayMs = 10_000;
@@ -69,9 +68,12 @@ export class EdgeTableBuilder {
 
   /** Polls until `close` is called. */
   start(): void {
+    const { platform, limits: nodeLimits } = this.#views.node.context;
     if (this.job.isStopped) return;
-    if (!this.job.isRunning && this.#plan() !== undefined) this.job.poll(() => this.#buildAll());
-    this.#cancelPoll = this.#views.node.context.platform.clock.after(pollIntervalMs, () => this.start());
+    this.#cancelPoll = platform.clock.after(nodeLimits.edgeTablePollMs, () => {
+      this.start();
+      if (!this.job.isRunning && this.#plan() !== undefined) this.job.poll(() => this.#buildAll());
+    });
   }
 
   close(): Promise<void> {

@@ -125,6 +125,8 @@ export class ClusterNode {
         indexFlushEntries: 1,
         logVerifyBytes: this.#cluster.logVerifyBytes,
         scrubRestMs: scrubIntervalMs,
+        // A build reads and converts entries, which most tests want to control themselves.
+        edgeTablePollMs: 1e9,
         ...this.#cluster.tuning,
       },
       retention: this.retention ?? this.#cluster.retention ?? { ageMs: null, bytes: null },

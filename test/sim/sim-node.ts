@@ -112,6 +112,7 @@ function drawPacking(
     packRoundBytes: random.pick([4_096, 16_384, 65_536]),
     packBacklogBytesMax: 8_192,
     packPollMs: 250,
+    edgeTablePollMs: 250,
     // The simulated codec does not compress, so a pack can be larger than its entries.
     packSavingsPercentMin: random.pick([-1_000, -1_000, 25, 40]),
     transferChunkBytes: random.pick([4_096, 16_384, 65_536]),

@@ -47,7 +47,8 @@ export class CallCluster {
   }
 
   static async launch(settings: readonly NodeSettings[], mode: Mode = 'cp'): Promise<CallCluster> {
-    return new CallCluster(await EngineCluster.launch(settings, mode));
+    const withTables = settings.map((node) => ({ ...node, tuning: { ...node.tuning, edgeTablePollMs: 500 } }));
+    return new CallCluster(await EngineCluster.launch(withTables, mode));
   }
 
   get node(): ClusterNode {
