@@ -61,7 +61,6 @@ export function groupChangesByCause(
       );
     }
     if (isCallToInstrumentedService(candidate) || !leadsToCause(service)) return false;
-    if (computeOverlapFraction(candidate, primary) <= 0.7) return false;
     // Another incident may explain what this one does not, so the calls of all changed callees are subtracted.
     const changedCallees = listCallees(candidate).filter((name) =>
       groups.some(
@@ -70,7 +69,8 @@ export function groupChangesByCause(
           (name === cause.operation.service || getDownstream(name).has(cause.operation.service)),
       ),
     );
-    if (candidate.attribute !== null) return isPassedOn(candidate, changedCallees);
+    if (isPassedOn(candidate, changedCallees)) return true;
+    if (candidate.attribute !== null || computeOverlapFraction(candidate, primary) <= 0.7) return false;
     return (
       havePeerInCommon(candidate.operation, primary.operation) || !persistsWithoutCallees(candidate, changedCallees)
     );
