@@ -72,11 +72,6 @@ export function toSingleValueHistogram(ns: number): DurationHistogram {
   return { longestNs: ns, buckets: [toFineBucket(ns)], counts: [1] };
 }
 
-/** Multiplies every count by `scale`. The result is a copy, so the input may be an accumulator that keeps growing. */
-export function scaleHistogram({ longestNs, buckets, counts }: DurationHistogram, scale: number): DurationHistogram {
-  return { longestNs, buckets: Array.from(buckets), counts: Array.from(counts, (count) => Math.round(count * scale)) };
-}
-
 /** Merges histograms, ignoring nulls. */
 export function mergeDurations(histograms: readonly (DurationHistogram | null)[]): DurationHistogram {
   const sum = new HistogramAccumulator();

@@ -8,8 +8,7 @@ import { decodeLatin1 } from './encoded-fields.ts';
 import { fallbackAddressKeys, findPeerAddress, isUrlKey } from './peer-address.ts';
 import { getSpanAttributes, peekKeyLength, readScalarAttribute, type SpanFields } from './span-fields.ts';
 
-export const peerKinds = ['host', 'ip', 'database', 'to-queue', 'from-queue'] as const;
-export type PeerKind = (typeof peerKinds)[number];
+export type PeerKind = 'host' | 'ip' | 'database' | 'to-queue' | 'from-queue';
 
 export interface SpanPeer {
   readonly kind: PeerKind;

@@ -38,8 +38,7 @@ export interface SpanLabels {
  * - `call`: its parent is in another service, and it answers a call span.
  * - `parent`: its parent is in another service, and it answers none.
  */
-export const origins = ['root', 'orphan', 'local', 'call', 'parent'] as const;
-export type Origin = (typeof origins)[number];
+type Origin = 'root' | 'orphan' | 'local' | 'call' | 'parent';
 
 export interface CallLabels extends SpanLabels {
   readonly origin: Origin;
