@@ -207,7 +207,7 @@ export function describeGaps(gaps: readonly Gap[], subject: 'trace' | 'time rang
       case 'split-records':
         return splitRecordsMessage;
       case 'split-traces':
-        return 'Calls between services may be missing or appear unanswered, because a trace may have spans in several cells: narrow the time range.';
+        return 'Calls between services may be missing, counted twice or shown as unanswered, because a trace may have spans in several cells: narrow the time range.';
       case 'disputed':
         return `A span of trace ${gap.trace} was sent several times with different amounts, and only one version counts: check the trace, and exclude it with -trace:${gap.trace}.`;
       case 'not-searched':

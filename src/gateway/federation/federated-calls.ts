@@ -7,7 +7,7 @@ import { QuorateError } from '../../common/errors.ts';
 import { mergeGaps } from '../../common/gaps.ts';
 import { nsPerMinute } from '../../common/units.ts';
 import { sumCounts } from '../../query/counts.ts';
-import { combineOperands, matchName, type SpanCondition } from '../../query/language/query.ts';
+import { combineOperands, everySpan, matchName, type SpanCondition } from '../../query/language/query.ts';
 import { CallGraphBuilder } from '../../query/service-map/call-graph.ts';
 import { type CallRow, type CallRows, sumCallRows } from '../../query/service-map/call-rows.ts';
 import { allTime, intersectTimeRanges, type TimeRangeNs } from '../../query/time/time-range.ts';
@@ -76,22 +76,24 @@ function parseCallRows(response: CellResponse): CellRows {
   );
 }
 
-/** Resolves with false only if no other cell has a span of the trace of any orphan. */
+/** Resolves with false only if no span may be in two cells, and no other cell has a part of the trace of any orphan. */
 async function mayHaveSplitCalls(
   options: FanOutOptions,
   consistency: Consistency | null,
-  { fromNs, toNs }: TimeRangeNs,
+  time: TimeRangeNs,
 ): Promise<boolean> {
-  const time = intersectTimeRanges({ fromNs: fromNs - marginNs, toNs: toNs + marginNs }, allTime);
+  const widened = intersectTimeRanges({ fromNs: time.fromNs - marginNs, toNs: time.toNs + marginNs }, allTime);
   // A fan-out of its own, because expiry in the margins is not a gap of the map.
-  const cells = await CellFanOut.run(options, consistency, (fanOut) => fetchCallRows(fanOut, time));
-  const search = new SplitTraceSearch(options, consistency, { time: allTime, maxTraces: 0, includesArchive: false });
+  const cells = await CellFanOut.run(options, consistency, (fanOut) => fetchCallRows(fanOut, widened));
+  const search = new SplitTraceSearch(options, consistency, { time, maxTraces: 0, includesArchive: false });
+  let hasCopies = false;
   const traceIds = await search.run(async (name) => {
+    if (await search.mayHaveCopies(name, everySpan)) hasCopies = true;
     const { rows = [] } = cells.find(({ cell }) => cell === name) ?? {};
     const services = new Set(rows.flatMap(({ labels }) => (labels.origin === 'orphan' ? labels.service : [])));
-    if (services.size > 0) await search.collect(name, selectOrphans([...services]), time);
+    if (!hasCopies && services.size > 0) await search.collect(name, selectOrphans([...services]), widened, allTime);
   });
-  return traceIds === null;
+  return hasCopies || traceIds === null;
 }
 
 function selectOrphans(services: readonly string[]): SpanCondition {

@@ -3,14 +3,13 @@
  * that it stores itself (rule GW5 in docs/protocol.md).
  */
 import type { Gap } from '../../common/gaps.ts';
-import type { HistogramResult } from '../../query/statistics/span-histogram.ts';
 import { everySpan, type SpanCondition } from '../../query/language/query.ts';
 import { hasAttribute, toRecordCondition } from '../../query/language/record-condition.ts';
 import { type TimeRangeNs, toRecordTimeRange } from '../../query/time/time-range.ts';
 import type { Consistency, Freshness } from '../../service/views/consistency.ts';
-import { formatCondition, isExpressible, toQueryLanguageCondition } from './cell-conditions.ts';
+import { isExpressible, toQueryLanguageCondition } from './cell-conditions.ts';
 import { canDuplicatesChangeMatches } from './duplicate-spans.ts';
-import { type FanOutOptions, formatRangeParameters, parseJsonBody } from './fan-out.ts';
+import type { FanOutOptions } from './fan-out.ts';
 import { selectPlaceholderSpans } from './split-records.ts';
 import { SplitTraceSearch } from './split-trace-search.ts';
 
@@ -51,23 +50,17 @@ export async function findUnjoinedTraces(
   const records = toQueryLanguageCondition(recordCondition);
   const search = new SplitTraceSearch(options, consistency, { time, maxTraces, includesArchive });
 
-  async function mayHaveCopies(cell: string, spans: SpanCondition): Promise<boolean> {
-    // A histogram covers only the log.
-    if (includesArchive) return true;
-    const parameters = { q: formatCondition(spans), ...formatRangeParameters({ ...time, toNs: time.toNs + 1n }) };
-    const response = await search.fanOut.fetchFromCell(cell, '/api/v1/traces/histogram', parameters);
-    if (response === null) return false;
-    const { counted, searchedTo } = parseJsonBody(response) as HistogramResult;
-    return counted !== 'all' || searchedTo !== null;
-  }
-
   async function checkCell(cell: string): Promise<void> {
     await search.collect(cell, selectPlaceholderSpans(records), toRecordTimeRange(time));
     // A TraceQL predicate can hide any number of tests.
     if (!canDuplicatesChangeMatches(inputs) && isExpressible(condition)) return;
     // A record that is joined to a copy of its span has no placeholder, but is an event. The first count needs no scan.
     const copies = allOf(records, hasAttribute('event.name'));
-    if (search.isComplete && (await mayHaveCopies(cell, everySpan)) && (await mayHaveCopies(cell, copies)))
+    if (
+      search.isComplete &&
+      (await search.mayHaveCopies(cell, everySpan)) &&
+      (await search.mayHaveCopies(cell, copies))
+    )
       await search.collect(cell, copies, time);
   }
 

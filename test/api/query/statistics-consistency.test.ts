@@ -190,13 +190,13 @@ describe.each(['a node', 'two cells'])('%s (SEED=' + testSeed + ')', (deployment
   test('the service map and the Jaeger and Zipkin dependencies match a full scan', async () => {
     const { edges } = await fetchJson<{ readonly edges: readonly MapEdge[] }>(`/api/v1/map?${range}`);
     expect(Object.fromEntries(edges.map(({ from, to, calls }) => [`${from} > ${to}`, calls]))).toEqual(
-      countBy(getEdgeName, listCountedSpans()),
+      countBy(getEdgeName, uniqueSpans),
     );
     // Jaeger and Zipkin show only services and message brokers.
     const expectedEdges = countBy((span) => {
       const edge = getEdgeName(span);
       return edge === null || /db\.svc|push/.test(edge) ? null : edge.replace('orders', 'kafka');
-    }, listCountedSpans());
+    }, uniqueSpans);
     const time = `endTs=${toMs}&lookback=${toMs - fromMs}`;
     const toCounts = (dependencies: readonly Dependency[]): CountsByName =>
       Object.fromEntries(dependencies.map(({ parent, child, callCount }) => [`${parent} > ${child}`, callCount]));
@@ -248,7 +248,7 @@ describe.each(['a node', 'two cells'])('%s (SEED=' + testSeed + ')', (deployment
     ))
       expect(services).toContain(`- ${name}: ${pluralize(calls, 'call')}`);
     const callList = await callTool('list_calls', { last: '3h' });
-    for (const [name, calls] of Object.entries(countBy(getEdgeName, listCountedSpans())))
+    for (const [name, calls] of Object.entries(countBy(getEdgeName, uniqueSpans)))
       expect(callList).toContain(`- ${name}: ${pluralize(calls, 'call')}`);
     await client.close();
   });

@@ -1,5 +1,6 @@
 /** The service map of a gateway is exact, or reports that calls may cross cells. */
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { gatewayHeader, failoverHeader } from '../../../src/api/auth/authorizer.ts';
 import { minuteMs } from '../../../src/common/units.ts';
 import {
   type CallTree,
@@ -14,7 +15,7 @@ import { type JsonSpan, sendSpans } from '../../support/json-spans.ts';
 import { FederatedCells } from './federated-cells.ts';
 
 let cells: FederatedCells;
-let nextStartMs = getFixtureStartMs(200);
+let nextStartMs = getFixtureStartMs(150);
 beforeAll(async () => {
   cells = await FederatedCells.start(2);
 });
@@ -77,6 +78,21 @@ test.each<[string, Placement, string, string | null]>([
   expect(formatEdges((await response.json()) as ServiceMap)).toEqual([`web > cards: ${counts}`]);
   expect(response.headers.get('quorate-gaps')).toBe(gap);
 });
+
+test.each([
+  [10, '10/0', null],
+  [manyTraces, '521/0', 'split-traces'],
+])(
+  'of %i traces, counts one that a failover has stored in both cells once, or reports it',
+  async (traceCount, counts, gap) => {
+    const range = await sendCalls({ traceCount, getCell: (trace) => trace % 2 });
+    const copy = listTreeSpans(`${nextStartMs} 0`, call, () => nextStartMs);
+    await sendSpans(cells.nodes[1]?.url ?? '', copy, { [gatewayHeader]: '1', [failoverHeader]: '1' });
+    const response = await fetchMap(range);
+    expect(formatEdges((await response.json()) as ServiceMap)).toEqual([`web > cards: ${counts}`]);
+    expect(response.headers.get('quorate-gaps')).toBe(gap);
+  },
+);
 
 test('the query of an edge selects the calls that cross cells', async () => {
   const range = await sendCalls({ traceCount: 4, getCell: (_, side) => side });

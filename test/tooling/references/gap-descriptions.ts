@@ -112,7 +112,7 @@ export const readGapDescriptions: ReadGapDescriptions = {
     example: { kind: 'split-traces' },
     absentFrom: ['lookups'],
     meaning:
-      'The service map of a gateway may lack calls whose two spans are in different [cells](cells.md#split-traces), or show them as unanswered.',
+      'The service map of a gateway may lack calls whose two spans are in different [cells](cells.md#split-traces), show them as unanswered, or count a span that two cells have twice.',
     remedy: 'Narrow the time range.',
   },
   'split-records': {
