@@ -20,7 +20,7 @@ const sections: readonly { readonly title: string; readonly pattern: RegExp; rea
       /^(ready|stalled|broken_links|term|is_leader|commit|applied|member|last_hand_over|uncopied|recovering|clock)/,
   },
   { title: 'Disk and log', pattern: /^(disk|log|scrub|purge|background_job|retention)_/ },
-  { title: 'Packs', pattern: /^(pack|scanned_spans|run_index)/ },
+  { title: 'Packs', pattern: /^(pack|scanned_spans|run_index|edge_table)/ },
   { title: 'Archive', pattern: /^archive_/ },
   {
     title: 'Tenants and clients',
