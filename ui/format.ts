@@ -1,5 +1,6 @@
 /** Formats numbers, durations and times for display. */
 import { formatLongDuration } from '../src/common/format.ts';
+import { toWallMs } from '../src/common/time-zone.ts';
 import { nsPerMs } from '../src/common/units.ts';
 
 /** Returns `100,000`. Avoids `toLocaleString`, whose first call takes about 100 ms. */
@@ -53,11 +54,12 @@ function formatThreeDigits(value: number): string {
   return value < 99.95 ? value.toFixed(1) : value.toFixed(0);
 }
 
-export type TimeZone = 'local' | 'utc';
+/** An IANA name such as `Europe/Berlin` or `UTC`, or an offset such as `+05:30`. */
+export type TimeZone = string;
 
 /** Returns `14:21:07.312`, preceded by `2026-12-21` if `date` is set. */
 export function formatTime(ms: number, zone: TimeZone, { date = false, fraction = true } = {}): string {
-  const zonedDate = new Date(zone === 'utc' ? ms : ms - new Date(ms).getTimezoneOffset() * 60_000);
+  const zonedDate = new Date(Number.isNaN(new Date(ms).getTime()) ? ms : toWallMs(zone, ms));
   if (Number.isNaN(zonedDate.getTime())) return 'unknown time';
   const [day = '', time = ''] = zonedDate.toISOString().split('T');
   const timeOfDay = time.slice(0, fraction ? 12 : 8);

@@ -13,6 +13,7 @@ import { loadSession } from './session.ts';
 import { persistSettings } from './settings.ts';
 import { Shell } from './shell/shell.tsx';
 import { startTenantSelection } from './tenant.ts';
+import { startTimeZoneTracking } from './time-zone.ts';
 import { restoreToken } from './token.ts';
 import { startTeamSettingsPolling } from './team-settings.ts';
 
@@ -20,6 +21,7 @@ persistSettings();
 restoreToken();
 watchTheme();
 startRouter();
+startTimeZoneTracking();
 startTenantSelection();
 installShortcuts(commonShortcuts, viewShortcuts, traceShortcuts);
 startClusterPolling();

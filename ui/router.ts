@@ -2,7 +2,7 @@
  * Client-side router. All state that a link restores is in the URL, and only this file reads or writes it. Unknown
  * parameters are preserved, and default values are omitted.
  */
-import { signal } from '@preact/signals';
+import { computed, signal } from '@preact/signals';
 import { options } from 'preact';
 import { proxyPath } from './proxy-path.ts';
 
@@ -20,6 +20,9 @@ export interface ViewProps {
 export type ParameterChanges = Readonly<Record<string, string | null>>;
 
 export const currentLocation = signal<UiLocation>({ path: '/ui/', parameters: {} });
+
+/** It may be invalid. Views read the page's zone from `settings`. */
+export const urlTimeZone = computed(() => currentLocation.value.parameters['timeZone'] ?? null);
 
 export function parseLocation(url: string): UiLocation {
   const { pathname, searchParams } = new URL(url, 'http://node');
@@ -46,14 +49,20 @@ export function withParameters({ path, parameters }: UiLocation, changes: Parame
   return { path, parameters: Object.fromEntries(entries) };
 }
 
-/** Adds the page's tenant to a location within the UI. Only `switchTenant` in tenant.ts changes the tenant. */
-export const withCurrentTenant = (target: UiLocation): UiLocation =>
-  withParameters(target, { tenant: currentLocation.peek().parameters['tenant'] ?? null });
+/**
+ * Adds the page's tenant to a location within the UI, and its time zone unless the location has one. Only `switchTenant`
+ * in tenant.ts changes the tenant. A component that calls this renders again when the zone changes.
+ */
+export const withPageContext = (target: UiLocation): UiLocation =>
+  withParameters(target, {
+    tenant: currentLocation.peek().parameters['tenant'] ?? null,
+    timeZone: target.parameters['timeZone'] ?? urlTimeZone.value,
+  });
 
-/** Navigates to `url` and adds a history entry. The `tenant` and `consistency` parameters are carried over. */
+/** Navigates to `url` and adds a history entry. The tenant, the time zone and `consistency` are carried over. */
 export function navigate(url: string): void {
   const { consistency } = currentLocation.peek().parameters;
-  const nextLocation = withCurrentTenant(parseLocation(url));
+  const nextLocation = withPageContext(parseLocation(url));
   const target = consistency === undefined ? nextLocation : withParameters(nextLocation, { consistency });
   history.pushState(null, '', proxyPath + formatUrl(target));
   currentLocation.value = target;
@@ -94,14 +103,14 @@ export function startRouter(): void {
   });
 }
 
-/** Adds the proxy path and the tenant to rendered links, so that they also work when copied or opened in a new tab. */
+/** Adds the proxy path and the page's context to rendered links, so that they work when copied or opened in a new tab. */
 function installLinkHook(): void {
   const previousHook = options.vnode?.bind(options);
   options.vnode = (vnode) => {
     const props = vnode.props as { href?: unknown };
     if (vnode.type === 'a' && typeof props.href === 'string' && props.href.startsWith('/')) {
-      const needsTenant = /^\/ui\/(?!docs\/)/.test(props.href) && 'tenant' in currentLocation.peek().parameters;
-      props.href = proxyPath + (needsTenant ? formatUrl(withCurrentTenant(parseLocation(props.href))) : props.href);
+      const isView = /^\/ui\/(?!docs\/)/.test(props.href);
+      props.href = proxyPath + (isView ? formatUrl(withPageContext(parseLocation(props.href))) : props.href);
     }
     previousHook?.(vnode);
   };

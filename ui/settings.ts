@@ -1,5 +1,8 @@
 /** User preferences, kept in local storage. All other state is in the URL. */
-import { effect, signal } from '@preact/signals';
+import { computed, effect, signal } from '@preact/signals';
+import { getLocalTimeZone, isTimeZone } from '../src/common/time-zone.ts';
+import type { TimeZone } from './format.ts';
+import { urlTimeZone } from './router.ts';
 import { loadSettings, storageKey, type UserSettings } from './stored-settings.ts';
 
 export const defaultSettings: UserSettings = {
@@ -12,11 +15,28 @@ export const defaultSettings: UserSettings = {
   columns: '',
 };
 
-export const settings = signal<UserSettings>(defaultSettings);
+const preferences = signal<UserSettings>(defaultSettings);
+
+/** Returns null unless `name` is a valid zone. */
+function parseTimeZone(name: string | null): TimeZone | null {
+  if (name === null || !isTimeZone(name)) return null;
+  return name === 'utc' ? 'UTC' : name;
+}
+
+const storedTimeZone = computed(() => preferences.value.zone);
+
+/** The zone of a link that names none. */
+export const preferredTimeZone = computed(() => parseTimeZone(storedTimeZone.value) ?? getLocalTimeZone());
+
+/** The settings of this page. `zone` is always the name of a zone, and that of the URL overrides the user's. */
+export const settings = computed<UserSettings>(() => ({
+  ...preferences.value,
+  zone: parseTimeZone(urlTimeZone.value) ?? preferredTimeZone.value,
+}));
 
 export function updateSettings(changes: Partial<UserSettings>): void {
   // Another tab may have changed the stored settings.
-  settings.value = { ...settings.peek(), ...loadSettings(), ...changes };
+  preferences.value = { ...preferences.peek(), ...loadSettings(), ...changes };
 }
 
 /**
@@ -24,11 +44,11 @@ export function updateSettings(changes: Partial<UserSettings>): void {
  * reloaded.
  */
 export function persistSettings(): void {
-  settings.value = { ...defaultSettings, ...loadSettings() };
+  preferences.value = { ...defaultSettings, ...loadSettings() };
   effect(() => {
-    document.documentElement.dataset['theme'] = settings.value.theme;
+    document.documentElement.dataset['theme'] = preferences.value.theme;
     try {
-      localStorage.setItem(storageKey, JSON.stringify(settings.value));
+      localStorage.setItem(storageKey, JSON.stringify(preferences.value));
     } catch {
       // Storage is unavailable.
     }

@@ -2,7 +2,8 @@
 
 export interface UserSettings {
   readonly theme: 'system' | 'light' | 'dark';
-  readonly zone: 'local' | 'utc';
+  /** The name of a time zone, or `local` to follow the browser's. */
+  readonly zone: string;
   /** Whether single-character shortcuts are enabled (WCAG 2.1.4). */
   readonly singleKeys: boolean;
   /** Width of the waterfall's name column, in px. */

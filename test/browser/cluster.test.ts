@@ -5,7 +5,7 @@ import { TestCluster } from '../support/cluster.ts';
 import { eventually } from '../support/quorate-client.ts';
 import { encodeSampleExport, type SampleSpans, createSampleShop } from '../../src/cli/dev/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { exportSpans } from './fixtures.ts';
+import { exportSpans, withoutTimeZone } from './fixtures.ts';
 
 test('reports the loss of quorum, and offers a stale read from the local node', async () => {
   const [cluster, browser] = await Promise.all([TestCluster.start(), TestBrowser.start()]);
@@ -57,7 +57,9 @@ test('keeps the trace list while its node is down, links to other nodes, and rec
   const alert = page.getByRole('alert').filter({ hasText: 'This node is not responding' });
   await alert.waitFor();
   expect(await trace.count()).toBe(1);
-  expect(await alert.getByRole('link', { name: otherNode.id }).getAttribute('href')).toBe(`${otherNode.url}/ui/`);
+  expect(withoutTimeZone(await alert.getByRole('link', { name: otherNode.id }).getAttribute('href'))).toBe(
+    `${otherNode.url}/ui/`,
+  );
   // A view whose code has not been loaded yet shows the same alert, and also recovers.
   const servicesPage = await browser.open(`${otherNode.url}/ui/`);
   await servicesPage.getByText('3 nodes').waitFor();

@@ -40,7 +40,7 @@ const bounds = `from=${toNs(startMs)}&to=${toNs(startMs + hourMs)}`;
 test('applies a calendar range to the trace list, and shows it in the picker', async () => {
   const page = await openInUtc('/ui/?range=last-month');
   await page.locator('summary', { hasText: 'Last month' }).waitFor();
-  expect([...new URL(page.url()).searchParams.keys()]).toEqual(['from', 'to']);
+  expect([...new URL(page.url()).searchParams.keys()]).toEqual(['timeZone', 'from', 'to']);
   await page.close();
 });
 
@@ -79,6 +79,6 @@ test('fits the navigation and the list toolbar on a phone', async () => {
   await page.getByText('More', { exact: true }).click();
   expect(await findAccessibilityViolations(page)).toEqual([]);
   await page.getByRole('button', { name: 'Cluster' }).click();
-  await page.waitForURL(/\/ui\/cluster$/);
+  await page.waitForURL(/\/ui\/cluster\?/);
   await page.close();
 });

@@ -9,7 +9,7 @@ import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { type SampleCall, type SampleSpans, createSampleShop } from '../../src/cli/dev/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { exportSpans, tearDown } from './fixtures.ts';
+import { exportSpans, tearDown, withoutTimeZone } from './fixtures.ts';
 
 const shop = createSampleShop(new SeededRandom(11));
 const tenants = ['elm', 'oak', 'kestrel', 'a "b" \\ c'];
@@ -68,7 +68,7 @@ async function pointAt(page: Page, x: number, y: number): Promise<void> {
   await canvas.hover({ position: { x: x * width, y: y * height } });
 }
 
-const getParameters = (page: Page) => Object.fromEntries(new URL(page.url()).searchParams);
+const getParameters = (page: Page) => Object.fromEntries(new URL(withoutTimeZone(page.url())).searchParams);
 
 test('builds a query from suggestions, compares it, restores it from the URL and downloads it', async () => {
   const page = await browser.open(`${node.url}/ui/explore?${range}&limit=3`);

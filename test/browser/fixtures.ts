@@ -17,3 +17,7 @@ export async function tearDown(browser: TestBrowser, node: TestNode): Promise<vo
   await node.stop();
   expect(browser.pageErrors).toEqual([]);
 }
+
+/** Removes the parameter that the UI adds to every URL. Its value depends on the machine. */
+export const withoutTimeZone = (url: string | null): string =>
+  (url ?? '').replace(/(?<=[?&])timeZone=[^&]*&?/, '').replace(/[?&]$/, '');

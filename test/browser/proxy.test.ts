@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { TestBrowser } from '../support/browser.ts';
-import { tearDown } from './fixtures.ts';
+import { tearDown, withoutTimeZone } from './fixtures.ts';
 
 let node: TestNode;
 let browser: TestBrowser;
@@ -51,11 +51,11 @@ test('serves every view through `kubectl proxy`', async () => {
   onTestFinished(proxy.close);
   const page = await browser.open(`${proxy.url}/`);
   await page.getByText(`${proxy.url}/v1/traces`).first().waitFor();
-  expect(page.url()).toBe(`${proxy.url}/ui/`);
+  expect(withoutTimeZone(page.url())).toBe(`${proxy.url}/ui/`);
   await page.getByRole('button', { name: 'Send a test trace' }).click();
   await page.getByRole('heading', { name: 'page load' }).waitFor();
   expect(page.url()).toContain(`${proxy.url}/ui/trace/`);
-  const traceId = page.url().replace(/.*\//, '');
+  const traceId = new URL(page.url()).pathname.replace(/.*\//, '');
 
   for (const view of ['Services', 'Map', 'Tail', 'Cluster', 'Traces']) {
     await page.getByRole('link', { name: view, exact: true }).click();

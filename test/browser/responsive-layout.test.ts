@@ -74,7 +74,7 @@ test.each([
   const page = await browser.open(node.url + getPath(ids), 'light');
   await page.getByRole('heading').first().waitFor();
   // The network never goes idle in the live tail, which streams, or on the cluster page, which polls.
-  if (!/(?:tail|cluster)$/.test(page.url())) await page.waitForLoadState('networkidle');
+  if (!/(?:tail|cluster)$/.test(new URL(page.url()).pathname)) await page.waitForLoadState('networkidle');
   const overflows: string[] = [];
   for (const width of widths) {
     await page.setViewportSize({ width, height: 800 });

@@ -271,7 +271,7 @@ describe('edge cases', () => {
     const page = await browser.open(`${node.url}/ui/services`);
     await page.getByRole('heading', { name: 'No services' }).waitFor();
     await press(page, 'j', 'Enter', '3');
-    await page.waitForURL('**/ui/map');
+    await page.waitForURL(/\/ui\/map\?/);
     await page.getByRole('heading', { name: 'No services' }).waitFor();
     await press(page, 'ArrowRight', 'Enter', 't');
     await page.goto(`${node.url}/ui/services/nobody`);

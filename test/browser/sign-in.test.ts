@@ -10,6 +10,7 @@ import { IdentityProvider } from '../support/identity-provider.ts';
 import { createTokenEntry, deriveTestToken, writeAuthFile } from '../support/secrets.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { writeOidcFiles } from '../support/oidc-files.ts';
+import { withoutTimeZone } from './fixtures.ts';
 
 test('signs in, searches, restores the view after the session expires, reports revoked access, and signs out', async () => {
   const port = await allocatePort();
@@ -51,7 +52,7 @@ test('signs in, searches, restores the view after the session expires, reports r
   await saveScreenshots(page, 'sign-in-prompt');
   await logIn();
   await traceRow.waitFor();
-  expect(new URL(page.url()).search).toBe('?q=service:frontend');
+  expect(withoutTimeZone(new URL(page.url()).search)).toBe('?q=service:frontend');
   // Scripts on the page cannot read the session cookie.
   expect(await page.evaluate('document.cookie + JSON.stringify({ ...localStorage, ...sessionStorage })')).not.toContain(
     'session',
@@ -65,7 +66,7 @@ test('signs in, searches, restores the view after the session expires, reports r
   await page.getByText('Your session has ended.').waitFor();
   await logIn();
   await traceRow.waitFor();
-  expect(new URL(page.url()).search).toBe('?q=service:frontend');
+  expect(withoutTimeZone(new URL(page.url()).search)).toBe('?q=service:frontend');
 
   // Revoke the user's access while the page is open. The page must not report an outage.
   writeAuthFile(files.auth, {

@@ -10,7 +10,7 @@ import { createTestDirectory } from '../support/fixtures.ts';
 import { deriveTraceId, sendSpans, toNs } from '../support/json-spans.ts';
 import { createTokenEntry, deriveTestToken, writeAuthFile } from '../support/secrets.ts';
 import { asClient } from '../support/tenants.ts';
-import { tearDown } from './fixtures.ts';
+import { tearDown, withoutTimeZone } from './fixtures.ts';
 
 const directory = createTestDirectory('ui-tenants', afterAll);
 const traceId = deriveTraceId('order');
@@ -68,7 +68,7 @@ test('applies the selected tenant to every request and link, and keeps nothing o
   await getSwitcher(page).getByText('Tenant: staging').click();
   expect(await findAccessibilityViolations(page)).toEqual([]);
   await getSwitcher(page).getByRole('button', { name: 'prod' }).click();
-  await page.waitForURL('**/ui/?tenant=prod');
+  await page.waitForURL((url) => withoutTimeZone(url.href).endsWith('/ui/?tenant=prod'));
 
   const requests: [path: string, tenant: string | undefined][] = [];
   page.on('request', (request) => requests.push([new URL(request.url()).pathname, request.headers()[tenantHeader]]));
@@ -164,7 +164,7 @@ test('shows the tenant and writer apart from attributes, also in a saved trace',
 
   await page.getByRole('link', { name: 'Search traces of this writer' }).click();
   await getTraceRow(page, 'prod').waitFor();
-  expect(Object.fromEntries(new URL(page.url()).searchParams)).toEqual({
+  expect(Object.fromEntries(new URL(withoutTimeZone(page.url())).searchParams)).toEqual({
     q: 'quorate.writer:collector',
     tenant: 'prod',
   });

@@ -5,7 +5,7 @@ import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { type SampleCall, type SampleSpans, createSampleShop } from '../../src/cli/dev/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { exportSpans, tearDown } from './fixtures.ts';
+import { exportSpans, tearDown, withoutTimeZone } from './fixtures.ts';
 
 const shop = createSampleShop(new SeededRandom(11));
 let node: TestNode;
@@ -134,7 +134,7 @@ test('shows what slow traces have in common, and searches for that condition', a
   // The list is loaded by a separate request.
   await page.getByText('End of results.').waitFor();
   expect(await page.getByRole('listitem').count()).toBe(5);
-  expect(page.url()).toBe(`${node.url}/ui/?q=%7Broot%7D+%7Bcard%3Damex%7D`);
+  expect(withoutTimeZone(page.url())).toBe(`${node.url}/ui/?q=%7Broot%7D+%7Bcard%3Damex%7D`);
 });
 
 test('offers the column and download menus on a phone', async () => {
@@ -282,7 +282,7 @@ test('previews a trace on Space, and marks two traces for comparison with x', as
   await page.goto(`${node.url}/ui/`);
   await page.getByRole('listitem').nth(49).waitFor();
   for (const key of ['x', 'j', 'x', 'b']) await page.keyboard.press(key);
-  await page.waitForURL(/\/ui\/compare\/[\da-f]{32}\/[\da-f]{32}$/);
+  await page.waitForURL(/\/ui\/compare\/[\da-f]{32}\/[\da-f]{32}\?/);
 });
 
 test('steps to the previous and next trace of the same operation with the bracket keys', async () => {

@@ -7,7 +7,7 @@ import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { type SampleCall, type SampleSpans, createSampleShop } from '../../src/cli/dev/sample/sample-traces.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
-import { exportSpans, tearDown } from './fixtures.ts';
+import { exportSpans, tearDown, withoutTimeZone } from './fixtures.ts';
 
 const shop = createSampleShop(new SeededRandom(7));
 let node: TestNode;
@@ -45,7 +45,7 @@ test('opens a trace when a traceparent is pasted into the search box', async () 
   await page.keyboard.type(`00-${id}-00f067aa0ba902b7-01`);
   await page.keyboard.press('Enter');
   await page.getByRole('treeitem', { name: /^frontend POST \/checkout/ }).waitFor();
-  expect(page.url()).toBe(`${node.url}/ui/trace/${id}`);
+  expect(withoutTimeZone(page.url())).toBe(`${node.url}/ui/trace/${id}`);
 });
 
 test('searches, opens a trace, selects the failed span, finds text and goes back by keyboard', async () => {
@@ -111,7 +111,7 @@ test('shows an error in a query, and applies the suggested correction on Enter',
   await page.getByText('Unknown field').waitFor();
   await page.keyboard.press('Enter');
   await page.getByRole('listitem').first().waitFor();
-  expect(page.url()).toBe(`${node.url}/ui/?q=service:catalog`);
+  expect(withoutTimeZone(page.url())).toBe(`${node.url}/ui/?q=service:catalog`);
 });
 
 test('autocompletes queries with stored service and operation names', async () => {
@@ -128,7 +128,7 @@ test('autocompletes queries with stored service and operation names', async () =
   await page.keyboard.press('Enter');
   await page.keyboard.press('Enter');
   await page.getByRole('listitem').filter({ hasText: 'POST /checkout' }).first().waitFor();
-  expect(page.url()).toBe(`${node.url}/ui/?q=service:checkout+operation:PlaceOrder`);
+  expect(withoutTimeZone(page.url())).toBe(`${node.url}/ui/?q=service:checkout+operation:PlaceOrder`);
 });
 
 test('links spans to their logs once a valid log URL is configured', async () => {

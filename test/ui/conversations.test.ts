@@ -102,7 +102,7 @@ test('turns plain words into a text search, and leaves conditions unchanged', ()
 
 test('includes the date in times from another day', () => {
   const ms = Date.UTC(2026, 11, 23, 20, 51, 7);
-  expect([formatTurnTime(ms, 'utc', ms + 1), formatTurnTime(ms, 'utc', ms + 4 * 3_600_000)]).toEqual([
+  expect([formatTurnTime(ms, 'UTC', ms + 1), formatTurnTime(ms, 'UTC', ms + 4 * 3_600_000)]).toEqual([
     '20:51:07',
     '12-23 20:51',
   ]);

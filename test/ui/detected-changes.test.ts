@@ -18,11 +18,11 @@ const response = { changes: [], share: 1, isReading: true };
 
 test('reports when change detection is lagging', () => {
   const minutesAgo = (minutes: number) => ({ fromMs: 0, toMs: nowMs - 60_000 * minutes });
-  expect(describeScanProgress({ ...response, looked: null }, 'utc', nowMs)).toMatch(/the last three hours/);
-  expect(describeScanProgress({ ...response, looked: minutesAgo(8) }, 'utc', nowMs)).toMatch(/changes after .*03:39/);
+  expect(describeScanProgress({ ...response, looked: null }, 'UTC', nowMs)).toMatch(/the last three hours/);
+  expect(describeScanProgress({ ...response, looked: minutesAgo(8) }, 'UTC', nowMs)).toMatch(/changes after .*03:39/);
   // Each minute is scanned after it ends, so a lag of one minute is normal.
-  expect(describeScanProgress({ ...response, looked: minutesAgo(1) }, 'utc', nowMs)).toBeNull();
-  expect(describeScanProgress({ ...response, looked: minutesAgo(8), isReading: false }, 'utc', nowMs)).toBeNull();
+  expect(describeScanProgress({ ...response, looked: minutesAgo(1) }, 'UTC', nowMs)).toBeNull();
+  expect(describeScanProgress({ ...response, looked: minutesAgo(8), isReading: false }, 'UTC', nowMs)).toBeNull();
 });
 
 test('lists the affected operations and alternative causes of a change', () => {
@@ -79,7 +79,7 @@ test.each([
 ] as const)('describes the times of %o as "%s: %s"', (overrides, status, period) => {
   const time = { from: `${at(0)}000000`, to: `${at(30) - 1}999999` };
   const change = { sinceMs: [at(-1), at(1)], untilMs: null, time, ...overrides } as DetectedChange;
-  expect(describeChangeTimes(change, at(30), 'utc')).toMatchObject({ status, period });
+  expect(describeChangeTimes(change, at(30), 'UTC')).toMatchObject({ status, period });
 });
 
 test('only a period that reaches into the last three hours has recent changes', () => {

@@ -107,7 +107,7 @@ test('a span with two exceptions counts once for each type, and neither gets the
 });
 
 test('dates a time of yesterday, even if it is less than a day ago', () => {
-  const format = (time: string): string => formatSeenTime(Date.parse(time), 'utc', Date.parse('2027-01-04T16:00Z'));
+  const format = (time: string): string => formatSeenTime(Date.parse(time), 'UTC', Date.parse('2027-01-04T16:00Z'));
   expect(['2027-01-03T23:59Z', '2027-01-04T00:00Z'].map(format)).toEqual(['2027-01-03 23:59', '00:00']);
 });
 

@@ -20,9 +20,9 @@ test.each([
 
 test.each([
   [{ q: 'error' }, 'q=error&by=host'],
-  [{ q: 'last:1h30m' }, `by=host&from=${nowMs - 5_400_000}000000&to=${nowMs}000000`],
+  [{ q: 'last:1h30m' }, 'by=host&last=1h30m'],
   [{ q: 'error last:6h' }, 'q=error&by=host&last=6h'],
-  [{ q: 'error last:2h' }, `q=error&by=host&from=${nowMs - 7_200_000}000000&to=${nowMs}000000`],
+  [{ q: 'error last:2h' }, 'q=error&by=host&last=2h'],
   [
     { from: `${nowMs}000000`, to: `${nowMs}000009`, over: '200' },
     `by=host&from=${nowMs}000000&to=${nowMs}000009&over=200`,
@@ -48,8 +48,8 @@ test("links to spans of the same operation around the span's start time", () => 
 test.each([
   ['error', {}],
   ['error last:6h', { last: '6h', from: null, to: null }],
-  ['error last:24h', { last: null, from: `${nowMs - 86_400_000}000000`, to: `${nowMs}000000` }],
-  ['last:1.5h', { last: null, from: `${nowMs - 5_400_000}000000`, to: `${nowMs}000000` }],
+  ['error last:24h', { last: '24h', from: null, to: null }],
+  ['last:1.5h', { last: '1.5h', from: null, to: null }],
 ])('selects the period of the typed query %s', (q, changes) => {
   expect(toPeriodChanges(q, nowMs)).toEqual(changes);
 });

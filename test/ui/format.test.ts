@@ -1,5 +1,6 @@
 /** Tests the formatting of numbers and times, axis ticks, and zooming. */
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
+import { fromWallMs } from '../../src/common/time-zone.ts';
 import { panRange, computeTicks, clampRange, zoomRange } from '../../ui/charts/range.ts';
 import { computeTimeTicks } from '../../ui/charts/time-ticks.ts';
 import {
@@ -37,8 +38,10 @@ test('formats counts of any length with thousands separators', () => {
 test('formats byte sizes and timestamps', () => {
   expect([formatBytes(999), formatBytes(27_000_000)]).toEqual(['999 B', '27.0 MB']);
   const ms = Date.UTC(2026, 11, 21, 14, 21, 7, 312);
-  expect(formatTime(ms, 'utc', { date: true })).toBe('2026-12-21 14:21:07.312');
-  expect(formatTime(Number.NaN, 'utc')).toBe('unknown time');
+  expect(formatTime(ms, 'UTC', { date: true })).toBe('2026-12-21 14:21:07.312');
+  expect(formatTime(ms, 'Asia/Kathmandu', { date: true })).toBe('2026-12-21 20:06:07.312');
+  expect(formatTime(9e15, 'Europe/Berlin')).toBe('unknown time');
+  expect(formatTime(Number.NaN, 'UTC')).toBe('unknown time');
 });
 
 test('zooms around the pointer, and stays within bounds', () => {
@@ -84,7 +87,7 @@ test('places ticks at round values', () => {
   // The smallest step is 1 ns.
   expect(computeTicks({ from: 0, to: 1 }, 10).ticks).toEqual([0, 1]);
   const from = Date.UTC(2026, 11, 21, 23, 31);
-  const ticks = computeTimeTicks({ from, to: from + 3_600_000 }, 4, 'utc');
+  const ticks = computeTimeTicks({ from, to: from + 3_600_000 }, 4, 'UTC');
   expect(ticks.map(({ text }) => text)).toEqual(['23:45', '12-22', '00:15', '00:30']);
 });
 
@@ -92,11 +95,9 @@ test.each([
   ['2026-03-27T12:00Z', ['03-28', '03-29', '03-30', '03-31']],
   ['2026-10-23T12:00Z', ['10-24', '10-25', '10-26', '10-27']],
 ])('keeps daily ticks at midnight across the daylight saving change after %s', (start, dates) => {
-  onTestFinished(() => void vi.unstubAllEnvs());
-  vi.stubEnv('TZ', 'Europe/Berlin');
   const from = Date.parse(start);
-  expect(computeTimeTicks({ from, to: from + 4 * 86_400_000 }, 4, 'local')).toEqual(
-    dates.map((text) => ({ atMs: Date.parse(`2026-${text}T00:00`), text })),
+  expect(computeTimeTicks({ from, to: from + 4 * 86_400_000 }, 4, 'Europe/Berlin')).toEqual(
+    dates.map((text) => ({ atMs: fromWallMs('Europe/Berlin', Date.parse(`2026-${text}T00:00Z`)), text })),
   );
 });
 

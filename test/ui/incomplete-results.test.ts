@@ -102,7 +102,7 @@ test.each([
   ['expired time', {}, 20, 20],
 ])('hatches the heatmap as needed for %s', (_, counts, expiredToMs, expectedMs) => {
   const steps = { fromMs: 10, stepMs: 100, counts: [0], errors: [0], durations: [], errorDurations: [] };
-  const coverage = getChartCoverage({ ...steps, counted: 'all', searchedTo: null, ...counts }, expiredToMs, 'utc');
+  const coverage = getChartCoverage({ ...steps, counted: 'all', searchedTo: null, ...counts }, expiredToMs, 'UTC');
   expect(coverage.completeFromMs).toBe(expectedMs);
 });
 

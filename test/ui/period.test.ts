@@ -1,7 +1,7 @@
 /** Tests the time period that statistics cover, as specified in the URL. */
 import { expect, test } from 'vitest';
 import { formatInputValues } from '../../ui/shared/time-range-picker.tsx';
-import { getEffectivePeriod, getPeriod, toAlignedRelativeTime } from '../../ui/shared/period.ts';
+import { findInvalidPeriod, getEffectivePeriod, getPeriod, toAlignedRelativeTime } from '../../ui/shared/period.ts';
 
 const minuteMs = 60_000;
 const nowMs = Date.parse('2026-12-21T14:30:00Z');
@@ -35,10 +35,23 @@ test('keeps an absolute period fixed', () => {
   });
 });
 
-test.each([{ last: 'constructor' }, { last: '' }, { from: 'x', to: 'y' }])(
-  'falls back to the last hour for %j',
-  (parameters) => expect(parsePeriod(parameters).label).toBe('in the last hour'),
+test.each([{ last: 'constructor' }, { last: '' }, { last: '0h' }, { range: 'never' }, { from: 'x', to: 'y' }])(
+  'reports %j as invalid, and falls back to the last hour',
+  (parameters) => {
+    expect(parsePeriod(parameters).label).toBe('in the last hour');
+    expect(findInvalidPeriod({ path: '', parameters })).toContain(Object.keys(parameters)[0]);
+  },
 );
+
+test.each([
+  ['3h', 180, 'now-3h/m', 'in the last 3 h'],
+  ['1.5h', 90, 'now-90m/m', 'in the last 1 h 30 min'],
+  ['1w', 10_080, 'now-7d/h', 'in the last 7 days'],
+])('accepts last=%s', (last, minutes, from, label) => {
+  const period = parsePeriod({ last });
+  expect([period.durationMs, period.getParameters(), period.label]).toEqual([minutes * minuteMs, { from }, label]);
+  expect(findInvalidPeriod({ path: '', parameters: { last } })).toBeNull();
+});
 
 test('aligns periods of a day or more to the hour, and shorter ones to the minute', () => {
   expect(['15m', '1h', '23h', '48h', '1d', '7d', '2w'].map(toAlignedRelativeTime)).toEqual(
@@ -48,10 +61,10 @@ test('aligns periods of a day or more to the hour, and shorter ones to the minut
 
 test('prefills the time picker with the current range, rounded to seconds', () => {
   const durationMs = 360 * minuteMs;
-  expect(formatInputValues({ from: null, to: null, durationMs }, 'utc', nowMs)).toEqual([
+  expect(formatInputValues({ from: null, to: null, durationMs }, 'UTC', nowMs)).toEqual([
     '2026-12-21T08:30:00',
     '2026-12-21T14:30:00',
   ]);
   const [from, to] = [`${nowMs + 7_900}000000`, `${nowMs + 9_100}000000`];
-  expect(formatInputValues({ from, to, durationMs }, 'utc', 0)).toEqual(['2026-12-21T14:30:07', '2026-12-21T14:30:10']);
+  expect(formatInputValues({ from, to, durationMs }, 'UTC', 0)).toEqual(['2026-12-21T14:30:07', '2026-12-21T14:30:10']);
 });

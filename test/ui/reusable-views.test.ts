@@ -1,16 +1,17 @@
 /** Time ranges in titles and links, and the details that make a view readable. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { parseLocation } from '../../ui/router.ts';
-import { defaultSettings, settings } from '../../ui/settings.ts';
+import { defaultSettings, updateSettings } from '../../ui/settings.ts';
 import { formatRange, getPeriod } from '../../ui/shared/period.ts';
 import { describeRange } from '../../ui/shared/time-range-picker.tsx';
 import { buildRouteLink, rememberPeriod } from '../../ui/shell/carried-period.ts';
 import { draftRule, parseThresholdLimit } from '../../ui/views/alerts/rule-draft.ts';
 import { resolveRangeParameter } from '../../ui/views/traces/traces-route.tsx';
 
-beforeEach(() => void (settings.value = { ...defaultSettings, zone: 'utc' }));
+beforeEach(() => updateSettings({ zone: 'UTC' }));
 afterEach(() => {
-  settings.value = defaultSettings;
+  updateSettings(defaultSettings);
+  vi.useRealTimers();
   vi.restoreAllMocks();
 });
 
@@ -19,7 +20,7 @@ test.each([
   ['2027-01-01T08:00Z', '2027-01-01T09:00Z', 'from 2027-01-01 08:00 to 09:00 (UTC)'],
   ['2027-01-02T08:00Z', '2027-01-02T09:00Z', 'from 08:00 to 09:00 (UTC)'],
 ])('the range from %s to %s is titled "%s"', (from, to, title) => {
-  expect(formatRange(Date.parse(from), Date.parse(to), 'utc', Date.parse('2027-01-02T20:00Z'))).toBe(title);
+  expect(formatRange(Date.parse(from), Date.parse(to), 'UTC', Date.parse('2027-01-02T20:00Z'))).toBe(title);
 });
 
 test('a named range is a calendar day, and names its zone', () => {
@@ -38,6 +39,7 @@ test.each([
   [search, `?q=error&${bounds}`, `/ui/?${bounds}`, `/ui/map?${bounds}`],
   [statistics, '?last=7d&at=shop', '/ui/?q=last:7d', '/ui/map?last=7d'],
   [statistics, '?range=last-month', expect.stringMatching(/^\/ui\/\?from=\d+&to=\d+$/), '/ui/map?range=last-month'],
+  [search, '?q=last:3h', '/ui/?q=last:3h', '/ui/map?last=3h'],
   [statistics, '', '/ui/', '/ui/map'],
 ])('the range of %j at %s survives a page without one', (route, query, searchLink, statisticsLink) => {
   rememberPeriod(route, parseLocation(route.path + query));
@@ -47,6 +49,18 @@ test.each([
     statisticsLink,
     '/ui/tail',
   ]);
+});
+
+test.each([
+  ['the bounds that the link to the search had', '2027-01-02T10:00Z', /range=today$/],
+  ['bounds that were zoomed', '2027-01-02T05:00Z', /from=\d+&to=\d+$/],
+])('Today is carried through a search only if it is unchanged: %s', (_, end, link) => {
+  vi.useFakeTimers({ toFake: ['Date'], now: Date.parse('2027-01-02T10:00Z') });
+  rememberPeriod(statistics, parseLocation('/ui/map?range=last-week'));
+  rememberPeriod(statistics, parseLocation('/ui/map?range=today'));
+  vi.setSystemTime(Date.parse('2027-01-02T10:05Z'));
+  rememberPeriod(search, { path: '/ui/', parameters: { from: '2027-01-02T00:00Z', to: end } });
+  expect(buildRouteLink(statistics)).toMatch(link);
 });
 
 test.each([
@@ -67,7 +81,7 @@ test.each([
   [null, '2027-01-02T08:00Z', 'Until 08:00'],
   ['now-2d', null, 'Since now-2d'],
 ])('the picker labels the range from %s to %s "%s"', (from, to, label) => {
-  expect(describeRange({ from, to, durationMs: 1 }, 'utc', Date.parse('2027-01-02T20:00Z'))).toBe(label);
+  expect(describeRange({ from, to, durationMs: 3_600_000 }, 'UTC', Date.parse('2027-01-02T20:00Z'))).toBe(label);
 });
 
 test.each([

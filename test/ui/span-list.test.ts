@@ -49,7 +49,7 @@ test('states in the footer whether all matching spans are listed', () => {
     describeSearchCoverage(
       { ...search, traces, trailer: { ...page, ...end }, requestedAtMs: 0, elapsedMs: 0 },
       1,
-      'utc',
+      'UTC',
     );
   const trace = createRankedTrace('a', [1, 1]);
   expect(getFooter([])).toBe('No matching spans.');

@@ -1,4 +1,5 @@
 /** Computes round wall-clock times for the ticks of a time axis. */
+import { toWallMs } from '../../src/common/time-zone.ts';
 import { dayMs, hourMs, minuteMs } from '../../src/common/units.ts';
 import { formatTime, type TimeZone } from '../format.ts';
 import { getRangeLength, type AxisRange } from './range.ts';
@@ -25,7 +26,7 @@ export interface ChartMark extends TimeTick {
 export function computeTimeTicks(range: AxisRange, maxTicks: number, zone: TimeZone): TimeTick[] {
   const stepMs = tickIntervalsMs.find((candidate) => getRangeLength(range) / candidate <= maxTicks) ?? dayMs * 365;
   // Align the ticks to midnight in the selected time zone.
-  const getOffsetMs = (ms: number): number => (zone === 'utc' ? 0 : -new Date(ms).getTimezoneOffset() * minuteMs);
+  const getOffsetMs = (ms: number): number => toWallMs(zone, ms) - ms;
   const zoneOffsetMs = getOffsetMs(range.from);
   const ticks: TimeTick[] = [];
   for (

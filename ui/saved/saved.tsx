@@ -11,7 +11,8 @@ import { replaceParameters, parseLocation, currentLocation, formatUrl, withParam
 import { assignedColors, watchTheme } from '../colors.ts';
 import { formatTime } from '../format.ts';
 import { triggerAction, commonShortcuts, installShortcuts, traceShortcuts, useShortcuts } from '../shortcuts.ts';
-import { persistSettings, updateSettings, settings } from '../settings.ts';
+import { persistSettings, settings } from '../settings.ts';
+import { toggleUtc } from '../time-zone.ts';
 import { toastMessage } from '../shell/clipboard.ts';
 import { HelpDialog, isHelpOpen } from '../shell/help.tsx';
 import { ConversationPanel } from '../trace/agents/conversation.tsx';
@@ -29,7 +30,7 @@ function SavedTracePage({ saved, state }: { readonly saved: SavedTrace; readonly
   useShortcuts(
     {
       focusSearch: () => inputRef.current?.select(),
-      zone: () => updateSettings({ zone: settings.peek().zone === 'utc' ? 'local' : 'utc' }),
+      zone: toggleUtc,
       help: () => (isHelpOpen.value = true),
     },
     { isFallback: true },
@@ -101,7 +102,10 @@ function redirectLinksToNode({ from: nodeUrl, parameters }: SavedTrace): void {
     const path = event.target instanceof Element ? event.target.closest('a')?.getAttribute('href') : null;
     if (path?.startsWith('/ui/') !== true) return;
     event.preventDefault();
-    const target = withParameters(parseLocation(path), { tenant: parameters['tenant'] ?? null });
+    const target = withParameters(parseLocation(path), {
+      tenant: parameters['tenant'] ?? null,
+      timeZone: settings.peek().zone,
+    });
     open(nodeUrl + formatUrl(target), '_blank', 'noopener');
   });
 }

@@ -3,7 +3,13 @@ import './menu.css';
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 
-export function Menu({ label, children }: { readonly label: string; readonly children: ComponentChildren }) {
+interface MenuProps {
+  readonly label: string;
+  readonly onOpen?: () => void;
+  readonly children: ComponentChildren;
+}
+
+export function Menu({ label, onOpen, children }: MenuProps) {
   const menuRef = useRef<HTMLDetailsElement>(null);
   useEffect(() => {
     const controller = new AbortController();
@@ -27,7 +33,7 @@ export function Menu({ label, children }: { readonly label: string; readonly chi
     return () => controller.abort();
   }, []);
   return (
-    <details ref={menuRef} class="menu">
+    <details ref={menuRef} class="menu" onToggle={({ currentTarget }) => currentTarget.open && onOpen?.()}>
       <summary class="button" onClick={toggleMenu}>
         {label}
       </summary>

@@ -1,13 +1,12 @@
 /**
  * The time period of the statistics views: `last=6h` or `range=yesterday` in the URL, or `from` and `to` in ns. Defaults to the last hour.
  */
-import { withParameters, currentLocation, type UiLocation, formatUrl } from '../router.ts';
-import { formatClock, formatTime, parseTimestampNs, type TimeZone, toMs, toNs } from '../format.ts';
+import { withParameters, currentLocation, type ParameterChanges, type UiLocation, formatUrl } from '../router.ts';
+import { formatClock, formatInterval, formatTime, parseTimestampNs, type TimeZone, toMs, toNs } from '../format.ts';
 import { getNodeUrl } from '../proxy-path.ts';
 import { settings } from '../settings.ts';
 import { copyToClipboard } from '../shell/clipboard.ts';
 import { isRangeName, type RangeName, resolveNamedRange } from '../../src/common/calendar.ts';
-import { getLocalTimeZone } from '../../src/common/time-zone.ts';
 import { dayMs, hourMs, minuteMs } from '../../src/common/units.ts';
 import { getServerTimeMs } from '../server-clock.ts';
 
@@ -19,6 +18,7 @@ export const periodPresets = {
   '7d': { ms: 7 * dayMs, label: '7 days' },
 } as const;
 export type PeriodPreset = keyof typeof periodPresets;
+export const isPreset = (text: string): text is PeriodPreset => Object.hasOwn(periodPresets, text);
 export const defaultPreset: PeriodPreset = '1h';
 /** The presets as buttons, labeled as in the query syntax (`last:6h`). */
 export const periodOptions = Object.entries(periodPresets).map(([preset, { label }]) => ({
@@ -37,6 +37,13 @@ export function parseDurationMs(durationText: string): number | null {
   return Math.round(partsMs.reduce((sum, ms) => sum + ms));
 }
 
+/** Returns a duration as the node accepts it, in one unit: `1.5h` is `90m`. Returns null if there is no such form. */
+export function normalizeDuration(durationText: string): string | null {
+  const ms = parseDurationMs(durationText) ?? 0;
+  const [unit, length] = Object.entries(unitMs).findLast(([name, size]) => name !== 'w' && ms % size === 0) ?? [];
+  return ms === 0 || length === undefined || ms / length >= 1e6 ? null : `${ms / length}${unit}`;
+}
+
 /**
  * Returns a relative start time, rounded to a whole minute so that counts and trace lists cover the same spans. The
  * node resolves it against its own clock. Periods with hourly steps are rounded to a whole hour
@@ -46,9 +53,6 @@ export function toAlignedRelativeTime(durationText: string): string {
   return `now-${durationText}/${(parseDurationMs(durationText) ?? 0) >= unitMs.d ? 'h' : 'm'}`;
 }
 
-/** Returns the IANA name of the user's zone. */
-export const getZoneName = (zone = settings.value.zone): string => (zone === 'utc' ? 'UTC' : getLocalTimeZone());
-
 /** For example, `from 2026-12-20 19:00 to 2026-12-21 19:00 (Europe/Berlin)`. A range within today has no dates. */
 export function formatRange(fromMs: number, endMs: number, zone: TimeZone, nowMs = getServerTimeMs()): string {
   const [from = '', end = '', now = ''] = [fromMs, endMs, nowMs].map((ms) =>
@@ -57,12 +61,12 @@ export function formatRange(fromMs: number, endMs: number, zone: TimeZone, nowMs
   const omitDate = (time: string, other: string): string =>
     time.startsWith(other.slice(0, 10)) ? time.slice(11) : time;
   const shortEnd = omitDate(end, from);
-  return `from ${shortEnd === end ? from : omitDate(from, now)} to ${shortEnd} (${getZoneName(zone)})`;
+  return `from ${shortEnd === end ? from : omitDate(from, now)} to ${shortEnd} (${zone})`;
 }
 
 export interface ViewPeriod {
-  /** The preset, from the `last` URL parameter. Null if the period has an absolute start and end. */
-  readonly last: PeriodPreset | null;
+  /** A duration such as `3h`, from the `last` URL parameter. Null if the period has an absolute start and end. */
+  readonly last: string | null;
   /** The calendar range, from the `range` URL parameter. */
   readonly name?: RangeName;
   /** Uniquely identifies the period. */
@@ -90,7 +94,7 @@ export function getPeriod({ parameters }: UiLocation): ViewPeriod {
     };
   }
   if (isRangeName(range) && !('last' in parameters)) {
-    const timeZone = getZoneName();
+    const timeZone = settings.value.zone;
     const { fromMs, toMs: endMs } = resolveNamedRange(range, timeZone, getServerTimeMs());
     const label = `${range.replace('-', ' ')} (${timeZone})`;
     const getParameters = () => ({ from: toNs(fromMs), to: toNs(endMs) });
@@ -104,15 +108,24 @@ export function getPeriod({ parameters }: UiLocation): ViewPeriod {
       getParameters,
     };
   }
-  const preset = Object.hasOwn(periodPresets, last) ? (last as PeriodPreset) : defaultPreset;
+  const duration = normalizeDuration(last) ?? defaultPreset;
+  const durationMs = parseDurationMs(duration) ?? 0;
   return {
-    last: preset,
-    key: preset,
-    label: `in the last ${periodPresets[preset].label}`,
-    durationMs: periodPresets[preset].ms,
+    last: duration,
+    key: duration,
+    label: `in the last ${isPreset(duration) ? periodPresets[duration].label : formatInterval(durationMs)}`,
+    durationMs,
     endMs: null,
-    getParameters: () => ({ from: toAlignedRelativeTime(preset) }),
+    getParameters: () => ({ from: toAlignedRelativeTime(duration) }),
   };
+}
+
+/** Returns the time parameters of a link, such as `last=soon`, if `getPeriod` cannot use them. Otherwise returns null. */
+export function findInvalidPeriod(location: UiLocation): string | null {
+  const parameters = pickPeriodParameters(location.parameters);
+  const { last = '' } = parameters;
+  if (getPeriod(location).last === null || normalizeDuration(last) !== null) return null;
+  return formatUrl({ path: '', parameters }).slice(1) || null;
 }
 
 /**
@@ -170,12 +183,13 @@ export function buildTracesLink(query: string): string {
 }
 
 /** Copies a link with an absolute time range, so that it shows the same data later. */
-export function copyPeriodLink(fromMs: number, endMs: number): void {
+export function copyPeriodLink(fromMs: number, endMs: number, changes: ParameterChanges = {}): void {
   const absoluteLocation = withParameters(currentLocation.peek(), {
     last: null,
     range: null,
     from: toNs(fromMs),
     to: toNs(endMs),
+    ...changes,
   });
   void copyToClipboard(getNodeUrl() + formatUrl(absoluteLocation), 'link to this view');
 }

@@ -1,17 +1,43 @@
 /** Carries the time range from one page to the next, also across pages that have none, such as that of a trace. */
+import { isRangeName, type RangeName, resolveNamedRange } from '../../src/common/calendar.ts';
+import { parseTimestampNs, toMs } from '../format.ts';
 import { formatUrl, type UiLocation } from '../router.ts';
 import type { UiRoute } from '../routes.ts';
+import { getServerTimeMs } from '../server-clock.ts';
+import { settings } from '../settings.ts';
 import { getPeriod, pickPeriodParameters } from '../shared/period.ts';
 import { toPeriodParameters } from '../views/explore/explore-link.ts';
 
 /** In the form of the statistics views. */
 let carried: Readonly<Record<string, string>> = {};
 
+/** The named range that was used last, and since when. A search holds it as bounds, which lose the name. */
+let named: { readonly name: RangeName; readonly sinceMs: number } | null = null;
+
+/** Call this before resolving a named range into the bounds of a search. */
+export function carryNamedRange(name: RangeName): void {
+  if (named?.name !== name) named = { name, sinceMs: getServerTimeMs() };
+}
+
+/** Returns the name that the bounds were resolved from, or null. A range in progress ends when it was resolved. */
+function findRangeName(from: string | null, to: string | null): RangeName | null {
+  const fromNs = parseTimestampNs(from ?? '');
+  const endNs = parseTimestampNs(to ?? '');
+  if (named === null || fromNs === null || endNs === null) return null;
+  const first = resolveNamedRange(named.name, settings.peek().zone, named.sinceMs);
+  const current = resolveNamedRange(named.name, settings.peek().zone, getServerTimeMs());
+  const isMatch = toMs(fromNs) === current.fromMs && toMs(endNs) >= first.toMs && toMs(endNs) <= current.toMs;
+  return isMatch ? named.name : null;
+}
+
 /** Call this whenever the location changes. */
 export function rememberPeriod({ period }: Pick<UiRoute, 'period'>, { parameters }: UiLocation): void {
-  const { q = '', from = null, to = null } = parameters;
-  if (period !== undefined)
-    carried = period === 'search' ? toPeriodParameters(q, from, to) : pickPeriodParameters(parameters);
+  if (period === undefined) return;
+  const { q = '', from = null, to = null, range = '' } = parameters;
+  if (isRangeName(range)) carryNamedRange(range);
+  const name = findRangeName(from, to);
+  if (period !== 'search') carried = pickPeriodParameters(parameters);
+  else carried = name === null ? toPeriodParameters(q, from, to) : { range: name };
 }
 
 export function buildRouteLink({ path, period }: Pick<UiRoute, 'path' | 'period'>): string {

@@ -4,6 +4,7 @@ import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import { hasHandler, type ShortcutGroup, shortcutGroups } from '../shortcuts.ts';
 import { updateSettings, settings } from '../settings.ts';
+import { TimeZoneField } from '../shared/time-zone-field.tsx';
 import type { UserSettings } from '../stored-settings.ts';
 
 export const isHelpOpen = signal(false);
@@ -39,7 +40,7 @@ export function HelpDialog({ children }: { readonly children?: ComponentChildren
     dialog.current?.scrollTo(0, 0);
   }, [isHelpOpen.value]);
   if (!isHelpOpen.value) return null;
-  const { theme, zone, singleKeys } = settings.value;
+  const { theme, singleKeys } = settings.value;
   return (
     <dialog ref={dialog} class="help" aria-label="Shortcuts and settings" onClose={() => (isHelpOpen.value = false)}>
       {Array.from(shortcutGroups, ([group, shortcuts]) => {
@@ -74,16 +75,7 @@ export function HelpDialog({ children }: { readonly children?: ComponentChildren
             <option value="dark">Dark</option>
           </select>
         </label>
-        <label>
-          Time zone{' '}
-          <select
-            value={zone}
-            onChange={({ currentTarget }) => updateSettings({ zone: currentTarget.value as UserSettings['zone'] })}
-          >
-            <option value="local">Local</option>
-            <option value="utc">UTC</option>
-          </select>
-        </label>
+        <TimeZoneField />
         <label>
           <input
             type="checkbox"

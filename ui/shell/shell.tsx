@@ -23,6 +23,8 @@ import { Menu, MenuItem } from '../shared/menu.tsx';
 import { Navigation } from './navigation.tsx';
 import { summarizeStatus } from './status-summary.ts';
 import { findUnavailableTenant, TenantSwitcher, UnavailableTenant } from './tenant-switcher.tsx';
+import { TimeZoneBanner } from './time-zone-banner.tsx';
+import { toggleUtc } from '../time-zone.ts';
 import { teamSettings } from '../team-settings.ts';
 import { GapsLink, ManualLink } from '../shared/manual-link.tsx';
 
@@ -48,7 +50,7 @@ export function Shell() {
         if (route !== undefined) navigate(buildRouteLink(route));
       },
       copyLink: () => void copyToClipboard(location.href, 'link to this page'),
-      zone: () => updateSettings({ zone: settings.peek().zone === 'utc' ? 'local' : 'utc' }),
+      zone: toggleUtc,
       help: () => (isHelpOpen.value = true),
     },
     { isFallback: true },
@@ -99,6 +101,7 @@ export function Shell() {
       </header>
       <StaleReadBanner />
       <GoneCellsBanner />
+      <TimeZoneBanner />
       {authError.value === null ? null : <AuthBanner />}
       <main id="view" tabIndex={-1}>
         {unavailableTenant !== null ? (

@@ -179,8 +179,7 @@ function TraceFacts({ state, loaded: { trace, isComplete }, errorCount }: TraceF
         <CopyButton text={state.traceId} label="trace ID" />
       </DetailRow>
       <DetailRow name="Started">
-        {formatTime(Number(trace.originNs / nsPerMs), zone, { date: true })}
-        {zone === 'utc' ? ' UTC' : ''}
+        {formatTime(Number(trace.originNs / nsPerMs), zone, { date: true })} {zone}
       </DetailRow>
       <DetailRow name="Duration">{formatTraceDuration(trace)}</DetailRow>
       <DetailRow name="Spans">{formatCount(trace.spanCount)}</DetailRow>

@@ -70,23 +70,23 @@ test('states whether the trace is complete', () => {
     unsettled: '',
   };
   const complete = createTrace({ id: 1, from: 0, to: 1 });
-  expect(summarizeCompleteness(complete, source, true, 'utc')).toEqual({
+  expect(summarizeCompleteness(complete, source, true, 'UTC')).toEqual({
     severity: 'good',
     text: 'Complete as of 14:25:01',
   });
   const orphan = createTrace({ id: 1, parent: 9, from: 0, to: 1 });
-  expect(summarizeCompleteness(orphan, source, true, 'utc').text).toBe(
+  expect(summarizeCompleteness(orphan, source, true, 'UTC').text).toBe(
     'Includes all spans received by 14:25:01. 1 parent span is missing (dropped, or not exported yet).',
   );
-  expect(summarizeCompleteness(complete, { ...source, isLinearizable: false }, true, 'utc')).toEqual({
+  expect(summarizeCompleteness(complete, { ...source, isLinearizable: false }, true, 'UTC')).toEqual({
     severity: 'warn',
     text: 'Stale read from n3 at 14:25:01. Other nodes may have more spans.',
   });
-  expect(summarizeCompleteness(complete, { ...source, warnings: ['Cell b was skipped.'] }, true, 'utc')).toEqual({
+  expect(summarizeCompleteness(complete, { ...source, warnings: ['Cell b was skipped.'] }, true, 'UTC')).toEqual({
     severity: 'warn',
     text: 'Cell b was skipped.',
   });
-  expect(summarizeCompleteness(complete, source, false, 'utc').text).toBe('1 span loaded so far.');
+  expect(summarizeCompleteness(complete, source, false, 'UTC').text).toBe('1 span loaded so far.');
 });
 
 test('summarizes a trace with 500,000 operations without overflowing the stack', () => {

@@ -15,7 +15,7 @@ import { currentLocation } from '../../router.ts';
 import { settings } from '../../settings.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { EmptyState } from '../../shared/layout.tsx';
-import { getPeriod, periodOptions, type PeriodPreset } from '../../shared/period.ts';
+import { getPeriod, isPreset, periodOptions, type PeriodPreset } from '../../shared/period.ts';
 import { SegmentedControl } from '../../shared/segmented-control.tsx';
 import { QueryProgress } from '../../shared/query-progress.tsx';
 import { useLongQuery } from '../../shared/use-long-query.ts';
@@ -33,14 +33,15 @@ const calendarOptions = [
   { value: 'last-week', label: 'Last week', title: 'Last week, from Monday' },
 ] as const;
 
-/** `page` is the absolute or calendar range of the page behind the dialog. */
+/** `page` is the range of the page behind the dialog, unless that is a preset. */
 type PeriodChoice = PeriodPreset | (typeof calendarOptions)[number]['value'] | 'page';
 
 export function Backtest({ yaml, tenant, threshold }: Readonly<Record<'yaml' | 'tenant' | 'threshold', string>>) {
   const page = getPeriod(currentLocation.value);
-  const [choice, setChoice] = useState<PeriodChoice>(page.last ?? 'page');
+  const preset = page.last !== null && isPreset(page.last) ? page.last : null;
+  const [choice, setChoice] = useState<PeriodChoice>(preset ?? 'page');
   const pageOption = { value: 'page', label: 'Page', title: capitalize(page.label) } as const;
-  const choices = [...(page.last === null ? [pageOption] : []), ...periodOptions, ...calendarOptions];
+  const choices = [...(preset === null ? [pageOption] : []), ...periodOptions, ...calendarOptions];
   const getParameters = (): Readonly<Record<string, string>> => {
     if (choice === 'page') return page.getParameters();
     if (!isRangeName(choice)) return { from: `now-${choice}` };

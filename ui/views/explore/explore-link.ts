@@ -2,7 +2,7 @@
 import { formatUrl, type ParameterChanges } from '../../router.ts';
 import { parseTimestampNs, toMs, toNs } from '../../format.ts';
 import { toGroupKey } from '../../search-box/query-syntax.ts';
-import { periodPresets, parseDurationMs, defaultPreset } from '../../shared/period.ts';
+import { normalizeDuration, periodPresets, parseDurationMs, defaultPreset } from '../../shared/period.ts';
 import { parseLastCondition, setLastCondition } from '../traces/search-period.ts';
 import type { SearchCriteria } from '../traces/search.ts';
 import { getServerTimeMs } from '../../server-clock.ts';
@@ -41,7 +41,7 @@ export function toPeriodParameters(
   nowMs = getServerTimeMs(),
 ): Readonly<Record<string, string>> {
   const last = parseLastCondition(q);
-  if (from === null && to === null && (last === null || Object.hasOwn(periodPresets, last)))
+  if (from === null && to === null && (last === null || normalizeDuration(last) !== null))
     return last === null ? {} : { last };
   const durationMs = parseDurationMs(last ?? defaultPreset) ?? periodPresets[defaultPreset].ms;
   const endNs = parseTimestampNs(to ?? '') ?? toNs(nowMs);

@@ -7,7 +7,8 @@ import { buildRequestPath, getErrorMessage, type QueryParameters } from '../../a
 import type { AxisRange } from '../../charts/range.ts';
 import { formatInterval, toNs } from '../../format.ts';
 import { type MarkedBody, type QueryControl, runLongQuery } from '../../long-query.ts';
-import { getZoneName, type ViewPeriod } from '../../shared/period.ts';
+import { settings } from '../../settings.ts';
+import type { ViewPeriod } from '../../shared/period.ts';
 import type { ExploreQuery } from './explore-query.ts';
 
 export interface ExploreResult {
@@ -53,7 +54,7 @@ async function fetchAggregate(
     heatmap,
     estimate,
     archive,
-    timeZone: getZoneName(),
+    timeZone: settings.peek().zone,
     ...overrides,
   };
   const path = `${buildRequestPath('/api/v1/aggregate', parameters)}&${formatListParameters(query)}`;
@@ -94,7 +95,7 @@ export async function fetchExploreResult(
   onPartial(result);
   const { range, stepMs } = result;
   // The node aligns the first step to this unit, so any other offset would shift the steps against each other.
-  const [comparedStep, timeZone] = [formatStep(result), getZoneName()];
+  const [comparedStep, timeZone] = [formatStep(result), settings.peek().zone];
   const calendarUnit = parseCalendarStep(comparedStep)?.unit;
   const unitMs =
     calendarUnit === 'w' ? 7 * dayMs : ([dayMs, hourMs, minuteMs].find((ms) => stepMs % ms === 0) ?? 1_000);

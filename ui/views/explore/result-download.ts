@@ -4,7 +4,6 @@ import { buildRequestPath } from '../../api.ts';
 import { formatTime } from '../../format.ts';
 import { settings } from '../../settings.ts';
 import { download, fetchExport } from '../../shared/download.tsx';
-import { getZoneName } from '../../shared/period.ts';
 import { toTimeParameters } from './explore-rows.ts';
 import { type ExploreResult, formatListParameters, formatStep } from './fetch-result.ts';
 
@@ -17,7 +16,7 @@ export function downloadResult(
   const { q, over, upTo, sort, order, estimate, archive } = query;
   const time = {
     ...toTimeParameters(range),
-    timeZone: getZoneName(),
+    timeZone: settings.peek().zone,
     step: includesSeries ? formatStep(result) : null,
   };
   const path = buildRequestPath('/api/v1/export/groups', {

@@ -7,8 +7,8 @@ import { formatZonedIsoTime } from '../../../src/common/time-zone.ts';
 import { buildRequestPath } from '../../api.ts';
 import { toMs } from '../../format.ts';
 import { runLongQuery } from '../../long-query.ts';
+import { settings } from '../../settings.ts';
 import { download, type DownloadControl, type DownloadedFile, fetchExport } from '../../shared/download.tsx';
-import { getZoneName } from '../../shared/period.ts';
 import { parseLastCondition } from './search-period.ts';
 import { parseColumns, sortTraces, buildSearchParameters, type PageTrailer, type SearchCriteria } from './search.ts';
 import { type ListedSpan, rankSpans } from './span-list.ts';
@@ -42,7 +42,7 @@ function buildExportPath(criteria: SearchCriteria, format: ExportFormat): string
     upTo,
     format,
     archive,
-    timeZone: getZoneName(),
+    timeZone: settings.peek().zone,
   });
   const columns = format === 'otlp' ? [] : [...spanColumns, ...parseColumns(criteria)];
   return path + columns.map((name) => `&column=${encodeURIComponent(name)}`).join('');
@@ -92,11 +92,13 @@ async function fetchList(
 }
 
 const serializeTraces = (traces: readonly RankedTrace[], format: FileFormat, criteria: SearchCriteria): string =>
-  format === 'csv' ? formatTracesCsv(traces, parseColumns(criteria), getZoneName()) : JSON.stringify(traces, null, 2);
+  format === 'csv'
+    ? formatTracesCsv(traces, parseColumns(criteria), settings.peek().zone)
+    : JSON.stringify(traces, null, 2);
 
 const serializeSpans = (spans: readonly ListedSpan[], format: FileFormat, criteria: SearchCriteria): string =>
   format === 'csv'
-    ? formatSpansCsv(spans, parseColumns(criteria), getZoneName())
+    ? formatSpansCsv(spans, parseColumns(criteria), settings.peek().zone)
     : JSON.stringify(
         spans.map(({ trace: { traceId }, span }) => ({ traceId, ...span })),
         null,

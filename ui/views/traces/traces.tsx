@@ -9,7 +9,7 @@ import {
   pushParameters,
   currentLocation,
   formatUrl,
-  withCurrentTenant,
+  withPageContext,
 } from '../../router.ts';
 import { ApiError } from '../../api.ts';
 import { getLongJson } from '../../long-query.ts';
@@ -178,7 +178,7 @@ export function TracesView() {
             };
       const columnParameters = criteria.columns === '' ? {} : { columns: criteria.columns };
       const link = formatUrl(
-        withCurrentTenant({ path: '/ui/', parameters: { ...parameters, ...timeParameters, ...columnParameters } }),
+        withPageContext({ path: '/ui/', parameters: { ...parameters, ...timeParameters, ...columnParameters } }),
       );
       void copyToClipboard(getNodeUrl() + link, `link to these ${isSpanList ? 'spans' : 'traces'}`);
     },
