@@ -1,5 +1,5 @@
 /**
- * The scopes that `linkSpans` gives to the spans of a whole trace. Each names the services of its span's relatives, so
+ * The scopes that `SpanLinker` gives to the spans of a whole trace. Each names the services of its span's relatives, so
  * the conditions on those are decided per scope, as `service:` is.
  */
 import { createBugError } from '../../common/errors.ts';

@@ -14,7 +14,8 @@ import { compileSpanCondition, type ScopeMatcher, type SpanMatcher } from './spa
 import { decodeSpanName, decodeServiceName } from './string-predicates.ts';
 import { applyComparison } from './value-predicates.ts';
 import { testsRelatives } from '../language/relatives.ts';
-import { linkSpans } from '../service-map/span-relatives.ts';
+import { isLinkedScope } from './linked-scope.ts';
+import { SpanLinker } from '../service-map/span-relatives.ts';
 
 /** A trace as it appears in search results. */
 export interface TraceSummary {
@@ -97,10 +98,12 @@ export class TraceMatcher {
   readonly #condition: TraceCondition;
   readonly #time: TimeRangeNs;
   readonly #dependsOnRecords: boolean;
-  readonly #testsRelatives: boolean;
+  /** Null unless the condition tests relatives. */
+  readonly #linker: SpanLinker | null;
   readonly #fields = new SpanFields();
   readonly #leaves = new Map<TraceCondition, Leaf>();
   readonly #scopes = new WeakMap<BlockScope, CachedScope>();
+  readonly #linkedServices = new WeakMap<BlockScope, string>();
   #spanCount = 0;
   #errorCount = 0;
   #interval: Interval | null = null;
@@ -118,13 +121,13 @@ export class TraceMatcher {
     // A placeholder always gets its records. A gateway searches for placeholders before each aggregation.
     const needsPlaceholder = condition.kind === 'some' && listConjuncts(condition.spans).some(isPlaceholderTest);
     this.#dependsOnRecords = !needsPlaceholder && toRecordCondition(condition, { includesNegated: true }) !== null;
-    this.#testsRelatives = testsRelatives(condition);
+    this.#linker = testsRelatives(condition) ? new SpanLinker() : null;
     this.#addLeaves(condition);
   }
 
   /** Returns the spans of a trace in the form that any matcher for a part of the condition needs. */
   *link(spans: readonly SpanSlice[]): Generator<void, readonly SpanSlice[], void> {
-    return this.#testsRelatives ? yield* linkSpans(spans) : spans;
+    return this.#linker === null ? spans : yield* this.#linker.link(spans);
   }
 
   #addLeaves(condition: TraceCondition): void {
@@ -217,15 +220,22 @@ export class TraceMatcher {
   }
 
   #getScope(scope: BlockScope): CachedScope {
+    // Each span has a linked scope of its own, so only the service can be cached.
+    if (isLinkedScope(scope))
+      return {
+        service: this.#linkedServices.getOrInsertComputed(scope.stored, decodeServiceName),
+        matchers: this.#listMatchers(scope),
+      };
     let cached = this.#scopes.get(scope);
     if (cached === undefined) {
-      cached = {
-        service: decodeServiceName(scope),
-        matchers: [...this.#leaves.values()].map(({ matcher }) => matcher.forScope(scope)),
-      };
+      cached = { service: decodeServiceName(scope), matchers: this.#listMatchers(scope) };
       this.#scopes.set(scope, cached);
     }
     return cached;
+  }
+
+  #listMatchers(scope: BlockScope): ScopeMatcher[] {
+    return Array.from(this.#leaves.values(), ({ matcher }) => matcher.forScope(scope));
   }
 
   /** The timestamp by which a search orders the trace (see ranking.ts), or null if it does not match or is empty. */
