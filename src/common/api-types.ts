@@ -193,8 +193,6 @@ export interface MapEdge {
   readonly to: string;
   /** Matches exactly the counted spans, and with ` error` appended the failed ones. Absent if it would be too long. */
   readonly query?: string;
-  /** Present if the numbers are estimates ("about this many"). */
-  readonly about?: true;
   readonly calls: number;
   readonly errors: number;
   /** `[k]` counts durations in (2^(k-1), 2^k] ns, and `[0]` those up to 1 ns. */

@@ -110,49 +110,9 @@ test("shows a service's callers after retrying a request that failed with 503", 
   await page.getByRole('definition').getByRole('link', { name: 'web' }).waitFor();
 });
 
-test('marks an estimated map, and scans all spans only on request', async () => {
-  const page = await browser.open('about:blank');
-  let scanCount = 0;
-  await page.route('**/api/v1/map?*', async (route) => {
-    if (route.request().url().includes('timeout=')) {
-      scanCount += 1;
-      return route.continue();
-    }
-    const map = (await (await route.fetch()).json()) as { readonly edges: readonly object[] };
-    const edges = map.edges.map((edge) => ({ ...edge, about: true }));
-    return route.fulfill({ json: { ...map, edges, sample: { spans: 6, of: 256 } } });
-  });
-  await page.goto(`${populatedNode.url}/ui/map`);
-  await page.getByText('a sample of 6 of 256 spans').waitFor();
-  await page.getByRole('link', { name: /^web calls bank: .*estimated/ }).waitFor();
-  expect(await page.locator('.map .estimate').count()).toBeGreaterThan(0);
-  expect(await findAccessibilityViolations(page)).toEqual([]);
-  expect(scanCount).toBe(0);
-  const scanButton = page.getByRole('button', { name: 'Scan all spans' });
-  await scanButton.click();
-  await page.getByText('a sample of 6 of 256 spans').waitFor({ state: 'detached' });
-  expect(await page.locator('.map .estimate').count()).toBe(0);
-  for (const period of ['6h', '1h']) {
-    await page.getByRole('button', { name: period, exact: true }).click();
-    await scanButton.waitFor();
-  }
-  expect(scanCount).toBe(1);
-});
-
-test('offers the full scan if the quick map times out', async () => {
-  const page = await browser.open('about:blank');
-  await page.route(
-    ({ pathname, searchParams }) => pathname === '/api/v1/map' && !searchParams.has('timeout'),
-    (route) => route.fulfill({ status: 503, json: { error: { code: 'unavailable', message: 'query timed out' } } }),
-  );
-  await page.goto(`${populatedNode.url}/ui/map`);
-  await page.getByRole('button', { name: 'Scan all spans' }).click();
-  await page.getByRole('link', { name: /^web calls bank/ }).waitFor();
-});
-
 test('follows map edges with the arrow keys, and opens their traces with Enter', async () => {
   const page = await browser.open(`${populatedNode.url}/ui/map?at=web`);
-  await page.getByRole('link', { name: /^web calls bank: .* 25% failed/ }).waitFor();
+  await page.getByRole('link', { name: /^web calls bank: 20 calls.* 5 failed/ }).waitFor();
   await press(page, 'ArrowRight', 'ArrowUp', 'ArrowDown');
   await page.getByRole('status').getByText('web calls').waitFor();
   await press(page, 't');
@@ -212,10 +172,10 @@ test('links every error rate to the failed traces', async () => {
     ).toBe(5);
     return new URL(page.url()).searchParams.get('q');
   };
-  const edgeQuery = '{service:web} {service:bank error} last:1h';
-  expect(await followErrorLink('/ui/map', /^web calls bank/)).toBe(edgeQuery);
+  const edgeQuery = 'service:bank parent_service:web error last:1h';
+  expect(await followErrorLink('/ui/map', '5 failed calls from web to bank')).toBe(edgeQuery);
   expect(await followErrorLink('/ui/map?as=table', '✕ 25%')).toBe(edgeQuery);
-  expect(await followErrorLink('/ui/services/bank', '✕ 25%')).toBe(edgeQuery);
+  expect(await followErrorLink('/ui/services/bank', '✕ 5 failed')).toBe(edgeQuery);
   expect(await followErrorLink('/ui/services', '✕ 25%')).toBe(
     'service:bank (kind:server or kind:consumer or root) error last:1h',
   );

@@ -67,10 +67,10 @@ const getTraceRows = (page: Page) => page.getByRole('list', { name: /^Traces/ })
 test('shows databases and external services on the map, with rates based on span start times', async () => {
   const page = await browser.open(`${node.url}/ui/map`);
   // The rate is 40 calls over 50 minutes, not over the one second in which they were ingested.
-  await page.getByRole('link', { name: 'web calls pg.shop.svc: 0.01/s, no errors' }).waitFor();
+  await page.getByRole('link', { name: 'web calls pg.shop.svc: 40 calls (0.01/s), no errors' }).waitFor();
   await page.getByRole('link', { name: /^push\.example external/ }).waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
-  await page.getByRole('link', { name: /^web calls push\.example: .* 25% failed/ }).click();
+  await page.getByRole('link', { name: '10 failed calls from web to push.example' }).click();
   await page.getByText('End of results.').waitFor();
   expect(await getTraceRows(page).count()).toBe(orderCount / 4);
 });

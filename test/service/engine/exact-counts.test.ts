@@ -306,8 +306,6 @@ test.each(states)("a small tenant's service map is exact beside a large tenant (
   const { result } = await cluster.scheduler.complete(
     statistics.readServiceMap('stale', lastHour, { at: null, hops: 1 }),
   );
-  expect(result.edges.map(({ calls, errors, about }) => ({ calls, errors, about }))).toEqual([
-    { calls: 42, errors: 6 },
-  ]);
+  expect(result.edges.map(({ calls, errors }) => ({ calls, errors }))).toEqual([{ calls: 42, errors: 6 }]);
   expect(result.sample.spans).toBe(result.sample.of);
 });

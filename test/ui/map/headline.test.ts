@@ -1,53 +1,38 @@
-/** Tests that the map presents only exact counts as facts. */
+/** Tests what the map states about its edges, and the links behind their counts. */
 import { expect, test } from 'vitest';
 import type { MapEdge } from '../../../src/common/api-types.ts';
+import { buildEdgeLink } from '../../../ui/views/map/edge-counts.tsx';
 import { describeEdgeStats } from '../../../ui/views/map/edge-description.tsx';
-import { findWorstEdge } from '../../../ui/views/map/edge-severity.ts';
-import { describeEdgeFailures, describeHealthyEdges } from '../../../ui/views/map/map-headline.tsx';
-import { countUnattributedCalls, dropApportionedErrors, type ServiceMap } from '../../../ui/views/map/service-map.ts';
+import { describeHealthyEdges } from '../../../ui/views/map/map-headline.tsx';
+import type { ServiceMap } from '../../../ui/views/map/service-map.ts';
 import { parseTestMap } from './fixtures.ts';
 
-/** Sets `about`, which marks an edge's counts as estimates. */
-const toEstimate = (map: ServiceMap): ServiceMap => ({
-  ...map,
-  edges: map.edges.map((edge) => ({ ...edge, about: true })),
+const parseEdge = (text: string): MapEdge => parseTestMap(text).edges[0] as MapEdge;
+
+test.each([
+  ['web>bank:5040/1260', 3_600, '5,040 calls (1.40/s), 1,260 failed (25%).'],
+  ['web>bank:10', 86_400, '10 calls, no errors.'],
+  ['web>bank:1/1', 86_400, '1 call, 1 failed (100%).'],
+])('describes %s over %d s by its counts', (edge, periodSeconds, description) => {
+  expect(describeEdgeStats(parseEdge(edge), periodSeconds)).toBe(description);
 });
 
-test('marks an estimated error rate, and never turns an estimate into a count', () => {
-  const describeFirstEdge = (map: ServiceMap): string => describeEdgeFailures(map, map.edges[0] as MapEdge);
-  const map = parseTestMap('web>bank:16/4');
-  expect(describeFirstEdge(map)).toBe('4 of 16 calls');
-  expect(describeFirstEdge(toEstimate(map))).toBe('An estimated 25% of calls');
+test.each<[Partial<ServiceMap>, boolean]>([
+  [{}, true],
+  [{ more: true }, false],
+  [{ hasExpired: true }, false],
+  [{ hasSplitTraces: true }, false],
+  [{ edges: [] }, false],
+])('claims that no call failed on a map with %j: %s', (fields, claimsNone) => {
+  const map = { ...parseTestMap('web>bank:500'), ...fields };
+  expect(describeHealthyEdges(map, map.edges).startsWith('None')).toBe(claimsNone);
 });
 
-test('claims that no call failed only if all calls were counted', () => {
-  const map = parseTestMap('web>bank:500');
-  const claimsNone = (candidate: ServiceMap): boolean =>
-    describeHealthyEdges(candidate, candidate.edges).startsWith('None');
-  expect(claimsNone(map)).toBe(true);
-  for (const candidate of [
-    toEstimate(map),
-    { ...map, more: true as const },
-    { ...map, summarisedFrom: 1 },
-    { ...map, edges: [] },
-  ])
-    expect(claimsNone(candidate)).toBe(false);
-  expect(describeEdgeStats(toEstimate(map).edges[0] as MapEdge, 60)).toBe('8.33/s (estimated).');
-});
-
-test('blames a service behind a load balancer only if its errors were counted exactly', () => {
-  const { nodes, ...rest } = parseTestMap('web>balancer:1000/104 balancer>cart:900/99 balancer>bank:100/5');
-  const map = {
-    ...rest,
-    nodes: nodes.map((node) => (node.name === 'balancer' ? { ...node, kind: 'outside' as const } : node)),
-  };
-  expect(findWorstEdge(dropApportionedErrors(toEstimate(map)).edges)).toMatchObject({ from: 'web', to: 'balancer' });
-  expect(dropApportionedErrors(map)).toEqual(map);
-});
-
-test('reports calls from unidentified callers only if the edge counts are exact', () => {
-  const { nodes, ...rest } = parseTestMap('web>bank:480');
-  const map = { ...rest, nodes: nodes.map((node) => ({ ...node, otherCalls: 20 })) };
-  expect(countUnattributedCalls(map, 'bank')).toBe(20);
-  expect(countUnattributedCalls(toEstimate(map), 'bank')).toBe(0);
+test("links each count to the edge's query, and an edge without a query to nothing", () => {
+  const edge = parseEdge('web>bank:16/4');
+  const query = 'service:web (callee:bank or to_host:bank:80 -callee:*)';
+  const readQuery = (link: string | null) => new URLSearchParams(link?.split('?')[1]).get('q');
+  expect(readQuery(buildEdgeLink({ ...edge, query }, 'calls'))).toBe(`${query} last:1h`);
+  expect(readQuery(buildEdgeLink({ ...edge, query }, 'errors'))).toBe(`${query} error last:1h`);
+  expect(buildEdgeLink(edge, 'calls')).toBeNull();
 });

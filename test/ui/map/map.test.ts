@@ -1,12 +1,10 @@
-/** Tests the service map: neighborhoods, keyboard navigation, service search, and the query for an edge's traces. */
+/** Tests the service map: neighborhoods, keyboard navigation and service search. */
 import type { MapNode } from '../../../src/common/api-types.ts';
 import { expect, test } from 'vitest';
-import { parseQuery } from '../../../src/query/language/parse-query.ts';
 import { getEdgeSeverity, getEdgeColor } from '../../../ui/views/map/edge-severity.ts';
 import { findServices } from '../../../ui/views/map/find-service.ts';
 import { layOutMap } from '../../../ui/views/map/layout.ts';
 import { getNeighborhood, findBusiestService, selectSubgraph } from '../../../ui/views/map/subgraph.ts';
-import { buildEdgeQuery } from '../../../ui/views/map/edge-query.ts';
 import { type MapSelection, moveSelection } from '../../../ui/views/map/keyboard-navigation.ts';
 import { parseTestMap } from './fixtures.ts';
 
@@ -27,10 +25,13 @@ test("selects a service's neighbors within one or two hops, and finds the busies
     }),
   ).toBe('web');
   expect(findBusiestService({ nodes: [], edges: [] })).toBeNull();
-  // Edges with estimated counts (`about`) are used only if there are no exact ones.
-  const estimatedEdges = parseTestMap('web>web:9000').edges.map((edge) => ({ ...edge, about: true as const }));
-  expect(findBusiestService({ nodes, edges: [...shop.edges, ...estimatedEdges] })).toBe('cart');
-  expect(findBusiestService({ nodes, edges: estimatedEdges })).toBe('web');
+});
+
+test('shows the calls among neighbors only from the second hop on', () => {
+  const map = parseTestMap('web>cart web>stock cart>stock');
+  const listEdges = (hops: number) => getNeighborhood(map, 'web', hops).edges.map(({ from, to }) => `${from}>${to}`);
+  expect(listEdges(1)).toEqual(['web>cart', 'web>stock']);
+  expect(listEdges(2)).toEqual(['web>cart', 'web>stock', 'cart>stock']);
 });
 
 test('shows the whole map when no service is focused, regardless of its size', () => {
@@ -76,20 +77,3 @@ test('finds services by substring, with the best match first', () => {
   const databases = nodes.map((node): MapNode => (node.name === 'svc-100' ? { ...node, kind: 'database' } : node));
   expect(findServices(databases, 'svc-10')[0]?.name).toBe('svc-10-gate');
 });
-
-test.each(['cart', '<img src=x onerror=alert(1)>', 'سلة', '', 'a"b'])(
-  'builds a valid query for the edges of %j',
-  (name) => {
-    for (const kind of ['service', 'database', 'messaging'] as const)
-      for (const edge of [
-        { from: name, to: 'other' },
-        { from: 'other', to: name },
-      ])
-        for (const isFailed of [false, true])
-          expect(() =>
-            parseQuery(
-              `${buildEdgeQuery(edge, (nodeName) => (nodeName === name ? kind : 'service'), isFailed)} last:1h`,
-            ),
-          ).not.toThrow();
-  },
-);

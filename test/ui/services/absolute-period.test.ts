@@ -48,5 +48,5 @@ test.each(periods)('counts only the incoming calls from %d s to %d s', async (fr
 test.each(periods)('computes rates over the time with calls from %d s to %d s', async (from, to, seconds) => {
   const period = createPeriod(from, to);
   expect(getCoveredMs((await fetchServiceRates('cart', period, { signal })).rates)).toBe(1_000 * seconds);
-  expect((await fetchMap(period, {}, { signal }, 'quick')).periodSeconds).toBe(seconds);
+  expect((await fetchMap(period, {}, { signal })).periodSeconds).toBe(seconds);
 });

@@ -1,7 +1,7 @@
 /** Text descriptions of the map's nodes and edges. */
 import type { MapEdge } from '../../../src/common/api-types.ts';
 import { computeQuantileNs } from '../../../src/common/duration-histogram.ts';
-import { formatDuration } from '../../format.ts';
+import { formatCount, formatDuration, pluralize } from '../../format.ts';
 import { formatRate, formatPercent } from '../services/rates.ts';
 
 export const formatNodeName = (name: string): string => name || '(unnamed service)';
@@ -12,19 +12,16 @@ export const NodeName = ({ name }: { readonly name: string }) => (
   </b>
 );
 
-export const getEstimatePrefix = ({ about: isEstimate }: MapEdge): string => (isEstimate === true ? '~' : '');
-
-/** Returns `1.40/s, 25% failed, p50 5.24 ms`. */
-export function describeEdgeStats(edge: MapEdge, periodSeconds: number): string {
-  const { calls, errors, fineDurations, about: isEstimate = false } = edge;
+/** Returns `5,040 calls (1.40/s), 1,260 failed (25%), p50 5.24 ms.` */
+export function describeEdgeStats({ calls, errors, fineDurations }: MapEdge, periodSeconds: number): string {
   const p50Ns = computeQuantileNs(fineDurations, 0.5);
+  const perSecond = calls / periodSeconds;
   const stats = [
-    `${formatRate(calls / periodSeconds)}/s`,
-    // A sample can miss rare failures.
-    ...(errors > 0 ? [`${formatPercent(errors, calls)} failed`] : isEstimate ? [] : ['no errors']),
+    `${pluralize(calls, 'call')}${perSecond < 0.01 ? '' : ` (${formatRate(perSecond)}/s)`}`,
+    errors > 0 ? `${formatCount(errors)} failed (${formatPercent(errors, calls)})` : 'no errors',
     ...(p50Ns === null ? [] : [`p50 ${formatDuration(p50Ns)}`]),
   ];
-  return `${stats.join(', ')}${isEstimate ? ' (estimated)' : ''}.`;
+  return `${stats.join(', ')}.`;
 }
 
 export function EdgeDescription({ edge, periodSeconds }: { readonly edge: MapEdge; readonly periodSeconds: number }) {

@@ -2,34 +2,33 @@
 import type { MapEdge } from '../../../src/common/api-types.ts';
 import '../services/rates.css';
 import { computeQuantileNs } from '../../../src/common/duration-histogram.ts';
-import { formatDuration } from '../../format.ts';
+import { formatCount, formatDuration } from '../../format.ts';
 import { useRowNavigation } from '../../shared/use-row-navigation.ts';
 import { ErrorRateCell } from '../services/error-rate-link.tsx';
-import { formatRate } from '../services/rates.ts';
 import { getSortProps, SortHeader } from '../services/sort-header.tsx';
 import { getEdgeKey } from './service-map.ts';
-import { getEstimatePrefix, formatNodeName } from './edge-description.tsx';
+import { buildEdgeLink, EdgeLink } from './edge-counts.tsx';
+import { formatNodeName } from './edge-description.tsx';
 
 export interface EdgeTableProps {
   readonly edges: readonly MapEdge[];
-  readonly periodSeconds: number;
-  readonly buildEdgeLink: (edge: MapEdge, isFailed?: boolean) => string;
   readonly buildNodeLink: (name: string) => string;
 }
 
 /** The value by which each column sorts, in descending order. */
 const sortKeys = {
   calls: ({ calls }: MapEdge) => calls,
+  failed: ({ errors }: MapEdge) => errors,
   errors: ({ errors, calls }: MapEdge) => errors / Math.max(1, calls),
   median: ({ fineDurations }: MapEdge) => computeQuantileNs(fineDurations, 0.5) ?? 0,
   p95: ({ fineDurations }: MapEdge) => computeQuantileNs(fineDurations, 0.95) ?? 0,
 } as const;
 
-export function EdgeTable({ edges, periodSeconds, buildEdgeLink, buildNodeLink }: EdgeTableProps) {
+export function EdgeTable({ edges, buildNodeLink }: EdgeTableProps) {
   const sortProps = getSortProps(sortKeys, 'errors');
   const getSortKey = sortKeys[sortProps.order];
   const rows = edges.toSorted((a, b) => getSortKey(b) - getSortKey(a) || b.calls - a.calls);
-  const { listRef, selectedRow } = useRowNavigation(rows, (edge) => buildEdgeLink(edge, false));
+  const { listRef, selectedRow } = useRowNavigation(rows, (edge) => buildEdgeLink(edge, 'calls'));
   const renderNode = (name: string) => (
     <a class="own" href={buildNodeLink(name)} title={formatNodeName(name)}>
       <bdi>{formatNodeName(name)}</bdi>
@@ -41,7 +40,8 @@ export function EdgeTable({ edges, periodSeconds, buildEdgeLink, buildNodeLink }
         <tr>
           <th>Caller</th>
           <th>Callee</th>
-          <SortHeader column="calls" label="Calls/s" {...sortProps} />
+          <SortHeader column="calls" label="Calls" {...sortProps} />
+          <SortHeader column="failed" label="Failed" {...sortProps} />
           <SortHeader column="errors" label="Error rate" {...sortProps} />
           <SortHeader column="median" label="p50" {...sortProps} />
           <SortHeader column="p95" label="p95" {...sortProps} />
@@ -52,18 +52,21 @@ export function EdgeTable({ edges, periodSeconds, buildEdgeLink, buildNodeLink }
           <tr key={getEdgeKey(edge)} aria-current={row === selectedRow || undefined}>
             <th scope="row">{renderNode(edge.from)}</th>
             <td>{renderNode(edge.to)}</td>
-            <td class="number">
-              <a href={buildEdgeLink(edge, false)} title="View traces">
-                {getEstimatePrefix(edge)}
-                {formatRate(edge.calls / periodSeconds)}
-              </a>
+            <td class="number calls">
+              <EdgeLink edge={edge} count="calls">
+                {formatCount(edge.calls)}
+              </EdgeLink>
             </td>
-            <ErrorRateCell
-              failed={edge.errors}
-              total={edge.calls}
-              isEstimate={edge.about === true}
-              href={buildEdgeLink(edge, true)}
-            />
+            <td class="number failed">
+              {edge.errors === 0 ? (
+                <span class="quiet">0</span>
+              ) : (
+                <EdgeLink edge={edge} count="errors" class="failures">
+                  {formatCount(edge.errors)}
+                </EdgeLink>
+              )}
+            </td>
+            <ErrorRateCell failed={edge.errors} total={edge.calls} href={buildEdgeLink(edge, 'errors')} />
             <td class="number median">{formatDuration(sortKeys.median(edge))}</td>
             <td class="number p95">{formatDuration(sortKeys.p95(edge))}</td>
           </tr>

@@ -62,7 +62,7 @@ const layoutStyles = {
       nodeGap: 10,
       layerGap: 34,
       line: 10,
-      label: { width: 54, height: 24 },
+      label: { width: 96, height: 24 },
     },
     dense: {
       charWidth: 7.2,
@@ -85,7 +85,7 @@ const layoutStyles = {
       nodeGap: 6,
       layerGap: 22,
       line: 8,
-      label: { width: 50, height: 18 },
+      label: { width: 56, height: 30 },
     },
     dense: {
       charWidth: 7.2,

@@ -5,11 +5,12 @@
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { getServiceColor } from '../../colors.ts';
 import { useShortcuts } from '../../shortcuts.ts';
-import { formatRate, formatPercent } from '../services/rates.ts';
-import { getEdgeSeverity, getEdgeColor } from './edge-severity.ts';
+import { formatCompact, formatCount, pluralize } from '../../format.ts';
+import { EdgeLink } from './edge-counts.tsx';
+import { findWorstEdge, getEdgeSeverity, getEdgeColor } from './edge-severity.ts';
 import { buildArrowPath, buildEdgePath, type PlacedEdge, type PlacedMap, type PlacedNode } from './layout.ts';
 import { getEdgeKey } from './service-map.ts';
-import { getEstimatePrefix, describeEdgeStats, formatNodeName } from './edge-description.tsx';
+import { describeEdgeStats, formatNodeName } from './edge-description.tsx';
 import { MapViewport } from './viewport.ts';
 import type { MapSelection } from './keyboard-navigation.ts';
 import { placeEdgeLabels } from './edge-labels.ts';
@@ -23,7 +24,6 @@ export interface MapGraphProps {
   /** Services whose names match the search text. */
   readonly matches: ReadonlySet<string>;
   readonly periodSeconds: number;
-  readonly buildEdgeLink: (edge: PlacedEdge) => string;
   readonly buildNodeLink: (name: string) => string;
 }
 
@@ -38,7 +38,6 @@ export function MapGraph({
   isExplicitSelection,
   matches,
   periodSeconds,
-  buildEdgeLink,
   buildNodeLink,
 }: MapGraphProps) {
   const scrollerRef = useRef<HTMLDivElement>(null);
@@ -59,7 +58,9 @@ export function MapGraph({
     setHoveredService(null);
     const isNewMap = previousMap.current !== map;
     previousMap.current = map;
-    const selectedElement = isExplicitSelection ? scrollerRef.current?.querySelector('[aria-current]') : null;
+    // A large map does not fit, so it opens at the edge that the headline names.
+    if (!isExplicitSelection && !isNewMap) return;
+    const selectedElement = scrollerRef.current?.querySelector(isExplicitSelection ? '[aria-current]' : '.worst');
     if (selectedElement == null) return;
     // For a new map, scroll only the map itself, so that the headline stays visible.
     if (isNewMap) viewport.current?.reveal(selectedElement);
@@ -83,12 +84,12 @@ export function MapGraph({
       ? [edge.from, edge.to].includes(highlightedItem.name)
       : getEdgeKey(edge) === getEdgeKey(highlightedItem));
   const neighbors = new Set(map.edges.filter(isHighlighted).flatMap(({ from, to }) => [from, to]));
-  const callers = new Set(map.edges.map(({ from }) => from));
-  /** An `outside` node with outgoing edges is an address that several services share, not an external system. */
-  const describeKind = (name: string, kind: keyof typeof kindLabels): string =>
-    kind === 'outside' && callers.has(name) ? 'shared address' : kindLabels[kind];
   const maxCalls = Math.max(1, ...map.edges.map(({ calls }) => calls));
   const [minWidth, maxWidth] = lineWidths[map.isDetailed ? 'detailed' : 'dense'];
+  // A failing edge must stand out, however few calls it has.
+  const getLineWidth = (edge: PlacedEdge): number =>
+    minWidth + (maxWidth - minWidth) * Math.max(Math.sqrt(edge.calls / maxCalls), getEdgeSeverity(edge));
+  const worstEdge = findWorstEdge(map.edges);
   const selectedName = selection !== null && 'name' in selection ? selection.name : null;
   const selectedEdgeKey = selection !== null && 'from' in selection ? getEdgeKey(selection) : null;
   return (
@@ -109,11 +110,7 @@ export function MapGraph({
                 class={isHighlighted(edge) ? 'lit' : ''}
                 style={{ color: getEdgeColor(edge, isHighlighted(edge) ? 'quiet' : 'bar') }}
               >
-                <path
-                  class={edge.about === true ? 'estimate' : ''}
-                  d={buildEdgePath(edge.points, map.isTall)}
-                  style={{ strokeWidth: `${minWidth + (maxWidth - minWidth) * Math.sqrt(edge.calls / maxCalls)}px` }}
-                />
+                <path d={buildEdgePath(edge.points, map.isTall)} style={{ strokeWidth: `${getLineWidth(edge)}px` }} />
                 <path class="arrow" d={buildArrowPath(edge.points, map.isTall, map.isDetailed ? 9 : 6)} />
               </g>
             ))}
@@ -121,7 +118,7 @@ export function MapGraph({
         {map.nodes.map((node) => (
           <a
             key={node.name}
-            class={`node ${node.kind} ${node.name === center ? 'middle' : ''} ${neighbors.has(node.name) || matches.has(node.name) ? 'near' : ''}`}
+            class={`node ${node.kind} ${node.name === center ? 'middle' : ''} ${(center === null && neighbors.has(node.name)) || matches.has(node.name) ? 'near' : ''}`}
             href={buildNodeLink(node.name)}
             title={formatNodeName(node.name)}
             style={toBoxStyle(node, map)}
@@ -132,27 +129,53 @@ export function MapGraph({
             <i {...(node.kind === 'service' ? { style: { background: getServiceColor(node.name) } } : {})} />
             <span>
               <bdi>{formatNodeName(node.name)}</bdi>
-              {node.kind === 'service' ? null : <small>{node.system ?? describeKind(node.name, node.kind)}</small>}
+              {node.kind === 'service' ? null : <small>{node.system ?? kindLabels[node.kind]}</small>}
             </span>
           </a>
         ))}
         {placeEdgeLabels(map, highlightedItem).map(({ edge, x, y }) => (
-          <a
+          <div
             key={getEdgeKey(edge)}
-            class="edge"
-            href={buildEdgeLink(edge)}
-            aria-label={`${formatNodeName(edge.from)} calls ${formatNodeName(edge.to)}: ${describeEdgeStats(edge, periodSeconds)}`}
-            title={describeEdgeStats(edge, periodSeconds)}
-            style={{ left: `${x}px`, top: `${y}px`, color: getEdgeColor(edge, 'quiet') }}
+            class={`edge ${edge === worstEdge ? 'worst' : ''}`}
+            style={{ left: `${x}px`, top: `${y}px` }}
             aria-current={getEdgeKey(edge) === selectedEdgeKey || undefined}
           >
-            {getEdgeSeverity(edge) === 0
-              ? `${getEstimatePrefix(edge)}${formatRate(edge.calls / periodSeconds)}/s`
-              : `✕ ${getEstimatePrefix(edge)}${formatPercent(edge.errors, edge.calls)}`}
-          </a>
+            <EdgeCounts edge={edge} periodSeconds={periodSeconds} />
+          </div>
         ))}
       </div>
     </div>
+  );
+}
+
+/** Larger counts are abbreviated, so that a label fits between two columns. Its tooltip has the exact ones. */
+const formatLabelCount = (count: number): string => (count < 10_000 ? formatCount(count) : formatCompact(count));
+
+function EdgeCounts({ edge, periodSeconds }: { readonly edge: PlacedEdge; readonly periodSeconds: number }) {
+  const from = formatNodeName(edge.from);
+  const to = formatNodeName(edge.to);
+  const description = `${from} calls ${to}: ${describeEdgeStats(edge, periodSeconds)}`;
+  const failures = `${pluralize(edge.errors, 'failed call')} from ${from} to ${to}`;
+  return (
+    <>
+      {edge.errors === 0 ? null : (
+        <EdgeLink
+          edge={edge}
+          count="errors"
+          label={failures}
+          title={failures}
+          style={{ color: getEdgeColor(edge, 'quiet') }}
+        >
+          ✕ {formatLabelCount(edge.errors)}
+        </EdgeLink>
+      )}
+      <span>
+        {edge.errors === 0 ? '' : 'of '}
+        <EdgeLink edge={edge} count="calls" label={description} title={description}>
+          {formatLabelCount(edge.calls)}
+        </EdgeLink>
+      </span>
+    </>
   );
 }
 

@@ -2,7 +2,7 @@
  * The map view: the whole service graph, or the neighborhood of one service. Edge width shows the number of calls, and
  * red shows the error rate.
  */
-import type { MapEdge, MapNode } from '../../../src/common/api-types.ts';
+import type { MapNode } from '../../../src/common/api-types.ts';
 import '../services/rates.css';
 import './map.css';
 import { signal } from '@preact/signals';
@@ -12,7 +12,7 @@ import { useSearchBox } from '../../search-box/search-box.tsx';
 import { pluralize } from '../../format.ts';
 import { triggerAction, useShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
-import { copyPeriodLink, getPeriod, buildTracesLink } from '../../shared/period.ts';
+import { copyPeriodLink, getPeriod } from '../../shared/period.ts';
 import { Card, EmptyState, PageHeader } from '../../shared/layout.tsx';
 import { Legend } from '../../shared/legend.tsx';
 import { PeriodButtons } from '../../shared/period-buttons.tsx';
@@ -20,17 +20,22 @@ import { SegmentedControl } from '../../shared/segmented-control.tsx';
 import { QueryProgress } from '../../shared/query-progress.tsx';
 import { NoSpans } from '../services/no-spans.tsx';
 import { buildServiceLink } from '../services/service-link.ts';
-import { getEdgeSeverity } from './edge-severity.ts';
 import { MapGraph } from './map-graph.tsx';
 import { EdgeTable } from './edge-table.tsx';
 import { findServices } from './find-service.ts';
 import { layOutMap, maxLabeledEdges, type PlacedEdge } from './layout.ts';
-import { describeEstimate, MapHeadline, WorstEdge } from './map-headline.tsx';
-import { countUnattributedCalls, getEdgeKey, isExactMap, isSampledMap, type TimedServiceMap } from './service-map.ts';
-import { useServiceMap } from './use-service-map.ts';
+import { MapHeadline, WorstEdge } from './map-headline.tsx';
+import {
+  countUnattributedCalls,
+  fetchMap,
+  getEdgeKey,
+  splitTracesNotice,
+  type TimedServiceMap,
+} from './service-map.ts';
+import { useLongQuery } from '../../shared/use-long-query.ts';
 import { EdgeDescription, NodeName } from './edge-description.tsx';
 import { findBusiestService, selectSubgraph, type Subgraph } from './subgraph.ts';
-import { buildEdgeQuery } from './edge-query.ts';
+import { buildEdgeLink, type EdgeCount, EdgeLink, getDefaultCount } from './edge-counts.tsx';
 import { type Direction, type MapSelection, moveSelection } from './keyboard-navigation.ts';
 import { getServerTimeMs } from '../../server-clock.ts';
 import { GapsLink } from '../../shared/manual-link.tsx';
@@ -48,18 +53,18 @@ export function MapView() {
   const { at: centerName, find: searchText = '' } = parameters;
   const hops = parseHops(parameters['hops']);
   const isNarrow = isNarrowScreen.value;
-  const fullMapRequest = useServiceMap(
-    period.key,
-    period,
-    {},
-    { keepsPrevious: true, isIncomplete: ({ nodes }) => nodes.length === 0 && period.last !== null },
-  );
+  const fullMapRequest = useLongQuery(period.key, (control) => fetchMap(period, {}, control), {
+    keepsPrevious: true,
+    isIncomplete: ({ nodes }) => nodes.length === 0 && period.last !== null,
+  });
   // Only a map too large for one response needs another request when the center changes.
   const isTruncated = fullMapRequest.value?.more === true && centerName !== undefined;
   const neighborhoodKey = isTruncated ? `${period.key} ${hops} ${centerName}` : null;
-  const neighborhoodRequest = useServiceMap(neighborhoodKey, period, { at: centerName, hops });
-  const { value, error, retry, isCancelled, scanAll } = isTruncated ? neighborhoodRequest : fullMapRequest;
-  const progress = <QueryProgress queries={[...fullMapRequest.queries, ...neighborhoodRequest.queries]} />;
+  const neighborhoodRequest = useLongQuery(neighborhoodKey, (control) =>
+    fetchMap(period, { at: centerName, hops }, control),
+  );
+  const { value, error, retry, isCancelled } = isTruncated ? neighborhoodRequest : fullMapRequest;
+  const progress = <QueryProgress queries={[fullMapRequest, neighborhoodRequest]} />;
   const subgraph = useMemo(
     (): Subgraph | null => (value === null ? null : selectSubgraph(value, centerName ?? null, hops)),
     [value, centerName, hops],
@@ -76,9 +81,6 @@ export function MapView() {
   const kinds = new Map(value?.nodes.map(({ name, kind }) => [name, kind]));
   const getKind = (name: string) => kinds.get(name) ?? 'service';
 
-  /** For an edge with a high error rate, link to the failed traces by default. */
-  const buildEdgeLink = (edge: MapEdge, isFailed = getEdgeSeverity(edge) > 0): string =>
-    buildTracesLink(buildEdgeQuery(edge, getKind, isFailed));
   const buildCenterLink = (name: string | null): string =>
     formatUrl(withParameters(currentLocation.value, { at: name, find: null }));
   const centerOn = (name: string): void => {
@@ -143,8 +145,9 @@ export function MapView() {
           nextRow: () => move('down'),
           previousRow: () => move('up'),
           open: () => {
-            if ('name' in selection) centerOn(selection.name);
-            else if (edge !== undefined) navigate(buildEdgeLink(edge));
+            if ('name' in selection) return centerOn(selection.name);
+            const link = edge === undefined ? null : buildEdgeLink(edge, getDefaultCount(edge));
+            if (link !== null) navigate(link);
           },
         }),
   });
@@ -155,9 +158,7 @@ export function MapView() {
     [];
   const buildNodeLink = (name: string): string =>
     name === subgraph?.center && getKind(name) === 'service' ? buildServiceLink(name) : buildCenterLink(name);
-  const hasEstimates = subgraph?.edges.some(({ about }) => about === true) === true;
   const allServicesLink = <a href={buildCenterLink(null)}>All services</a>;
-  const scanButton = scanAll === null ? null : <button onClick={scanAll}>Scan all spans</button>;
   if (value === null || subgraph === null)
     return (
       <div class="page">
@@ -168,7 +169,6 @@ export function MapView() {
         ) : (
           <ErrorMessage error={error} retry={retry} />
         )}
-        {scanButton === null ? null : <div class="toolbar">{scanButton}</div>}
       </div>
     );
   return (
@@ -179,17 +179,17 @@ export function MapView() {
         actions={<PeriodButtons />}
       >
         {subgraph.nodes.length === 0 ? null : (
-          <WorstEdge map={value} edges={subgraph.edges} buildFailedLink={(failing) => buildEdgeLink(failing, true)} />
+          <WorstEdge map={value} edges={subgraph.edges} buildNodeLink={buildNodeLink} />
         )}
       </PageHeader>
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       {progress}
-      {scanAll === null && !isSampledMap(value) ? null : (
-        <div class="notice toolbar quiet">
-          {isExactMap(value) ? null : <span>{describeEstimate(value)}</span>}
-          {scanButton}
-        </div>
-      )}
+      {value.hasSplitTraces === true ? (
+        <p class="notice">
+          {splitTracesNotice}
+          <GapsLink />
+        </p>
+      ) : null}
       {subgraph.nodes.length === 0 ? (
         <NoSpans coverage={value} />
       ) : (
@@ -201,7 +201,7 @@ export function MapView() {
             actions={<MapToolbar {...{ center: subgraph.center, hops, isTable }} onDisplayChange={setDisplay} />}
           >
             {layout === null ? (
-              <EdgeTable edges={tableEdges} {...{ periodSeconds, buildEdgeLink, buildNodeLink }} />
+              <EdgeTable edges={tableEdges} buildNodeLink={buildNodeLink} />
             ) : (
               <MapGraph
                 map={layout}
@@ -209,7 +209,7 @@ export function MapView() {
                 selection={selection}
                 isExplicitSelection={subgraph.center !== null || explicitSelection !== null}
                 matches={matchingNames}
-                {...{ periodSeconds, buildEdgeLink, buildNodeLink }}
+                {...{ periodSeconds, buildNodeLink }}
               />
             )}
             <footer>
@@ -217,21 +217,18 @@ export function MapView() {
                 {searchText !== '' ? (
                   <MatchSummary names={matchingNodes.map(({ name }) => name)} find={searchText} />
                 ) : isTable ? null : (
-                  <SelectionSummary {...{ map: value, node, edge, buildEdgeLink }} />
+                  <SelectionSummary {...{ map: value, node, edge }} />
                 )}
               </p>
-              {isTable ? null : <Legend items={hasEstimates ? [...legendItems, estimateLegendItem] : legendItems} />}
+              {isTable ? null : <Legend items={legendItems} />}
             </footer>
           </Card>
-          {value.more !== true && value.summarisedFrom == null ? null : (
+          {value.more === true ? (
             <p class="footnote">
-              {value.more === true
-                ? 'The map is incomplete: focus on one service, or choose a shorter time range. '
-                : ''}
-              {value.summarisedFrom == null ? '' : 'Older spans are still being counted.'}
+              The map is incomplete: focus on one service, or choose a shorter time range.
               <GapsLink />
             </p>
-          )}
+          ) : null}
         </>
       )}
     </div>
@@ -240,13 +237,8 @@ export function MapView() {
 
 const legendItems = [
   { label: 'Calls (thicker is busier)', color: 'var(--bar)', isLine: true },
-  { label: 'High error rate', color: 'var(--error)', isLine: true },
+  { label: 'High error rate (✕ failed calls)', color: 'var(--error)', isLine: true },
 ];
-const estimateLegendItem = {
-  label: '~ Estimate',
-  color: 'repeating-linear-gradient(90deg, var(--bar) 0 4px, transparent 4px 6px)',
-  isLine: true,
-};
 
 /** Summarizes the services that match the search text. */
 function MatchSummary({ names, find }: { readonly names: readonly string[]; readonly find: string }) {
@@ -324,21 +316,23 @@ interface SelectionSummaryProps {
   readonly map: TimedServiceMap;
   readonly node: MapNode | undefined;
   readonly edge: PlacedEdge | undefined;
-  /** Returns a link to the traces of an edge, optionally only the failed ones. */
-  readonly buildEdgeLink: (edge: PlacedEdge, isFailed?: boolean) => string;
 }
 
 /** Describes the selected edge, or the calls to the selected node that no edge shows. */
-function SelectionSummary({ map, node, edge, buildEdgeLink }: SelectionSummaryProps) {
+function SelectionSummary({ map, node, edge }: SelectionSummaryProps) {
   if (edge !== undefined) {
-    const isFailing = getEdgeSeverity(edge) > 0;
-    const renderLink = (isFailedOnly: boolean) => (
-      <a href={buildEdgeLink(edge, isFailedOnly)}>View {isFailedOnly ? 'failed' : 'all'} traces</a>
+    const defaultCount = getDefaultCount(edge);
+    const renderLink = (count: EdgeCount) => (
+      <EdgeLink edge={edge} count={count}>
+        View {count === 'errors' ? 'failed' : 'all'} traces
+      </EdgeLink>
     );
+    const description = <EdgeDescription edge={edge} periodSeconds={map.periodSeconds} />;
+    if (edge.query === undefined) return description;
     return (
       <>
-        <EdgeDescription edge={edge} periodSeconds={map.periodSeconds} /> {renderLink(isFailing)} <kbd>Enter</kbd>{' '}
-        {edge.errors === 0 ? null : renderLink(!isFailing)}
+        {description} {renderLink(defaultCount)} <kbd>Enter</kbd>{' '}
+        {edge.errors === 0 ? null : renderLink(defaultCount === 'errors' ? 'calls' : 'errors')}
       </>
     );
   }

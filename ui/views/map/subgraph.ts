@@ -10,14 +10,12 @@ export interface Subgraph extends Graph {
 
 /**
  * Returns the service that received the most calls, with ties broken by calls made, or null if there are no services.
- * Calls to databases are ignored. So are estimated edges if exact ones exist, because one large import can inflate an
- * estimate.
+ * Calls to databases are ignored.
  */
 export function findBusiestService({ nodes, edges }: Graph): string | null {
   const services = nodes.filter(({ kind }) => kind === 'service');
   const calls = new Map(services.map(({ name, otherCalls = 0 }) => [name, { received: otherCalls, made: 0 }]));
-  const exactEdges = edges.filter(({ about: isEstimate }) => isEstimate !== true);
-  for (const { from, to, calls: count } of exactEdges.length === 0 ? edges : exactEdges) {
+  for (const { from, to, calls: count } of edges) {
     const [caller, callee] = [calls.get(from), calls.get(to)];
     if (callee === undefined) continue;
     callee.received += count;
@@ -26,19 +24,18 @@ export function findBusiestService({ nodes, edges }: Graph): string | null {
   return [...calls].toSorted(([, a], [, b]) => b.received - a.received || b.made - a.made)[0]?.[0] ?? null;
 }
 
-/** Returns the nodes within `hops` edges of `center` in either direction, and the edges between them. */
+/**
+ * Returns the nodes within `hops` edges of `center` in either direction, and the edges that lead to them. The calls among
+ * the outermost nodes are omitted: in a large system, they outnumber the center's own.
+ */
 export function getNeighborhood({ nodes, edges }: Graph, center: string, hops: number): Subgraph {
   const reachedNames = new Set([center]);
-  for (let hop = 1; hop <= hops; hop += 1)
-    for (const name of edges.flatMap(({ from, to }) =>
-      reachedNames.has(from) ? to : reachedNames.has(to) ? from : [],
-    ))
-      reachedNames.add(name);
-  return {
-    center,
-    nodes: nodes.filter(({ name }) => reachedNames.has(name)),
-    edges: edges.filter(({ from, to }) => reachedNames.has(from) && reachedNames.has(to)),
-  };
+  let followedEdges: Graph['edges'] = [];
+  for (let hop = 1; hop <= hops; hop += 1) {
+    followedEdges = edges.filter(({ from, to }) => reachedNames.has(from) || reachedNames.has(to));
+    for (const { from, to } of followedEdges) reachedNames.add(from).add(to);
+  }
+  return { center, nodes: nodes.filter(({ name }) => reachedNames.has(name)), edges: followedEdges };
 }
 
 export const selectSubgraph = (map: Graph, center: string | null, hops: number): Subgraph =>

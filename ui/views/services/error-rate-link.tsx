@@ -7,14 +7,13 @@ interface ErrorRateLinkProps {
   readonly total: number;
   /** Null if no query selects these traces. */
   readonly href: string | null;
-  readonly isEstimate?: boolean;
 }
 
 /** Renders nothing if there were no failures. */
-export function ErrorRateLink({ failed, total, href, isEstimate = false }: ErrorRateLinkProps) {
+export function ErrorRateLink({ failed, total, href }: ErrorRateLinkProps) {
   if (failed === 0) return null;
   const isHigh = isHighErrorRate(failed, total);
-  const text = `${isHigh ? '✕ ' : ''}${isEstimate ? '~' : ''}${formatPercent(failed, total)}`;
+  const text = `${isHigh ? '✕ ' : ''}${formatPercent(failed, total)}`;
   const className = `failures ${isHigh ? 'error' : ''}`;
   return href === null ? (
     <span class={className}>{text}</span>
@@ -25,12 +24,12 @@ export function ErrorRateLink({ failed, total, href, isEstimate = false }: Error
   );
 }
 
-/** A table cell with an error rate. An estimate of zero is left blank, because a sample can miss rare failures. */
+/** A table cell with an error rate. */
 export function ErrorRateCell(props: ErrorRateLinkProps & { readonly title?: string }) {
-  const { failed, total, isEstimate = false, title } = props;
+  const { failed, total, title } = props;
   return (
     <td class="number errors" title={title}>
-      {failed === 0 && total > 0 && !isEstimate ? <span class="quiet">0%</span> : <ErrorRateLink {...props} />}
+      {failed === 0 && total > 0 ? <span class="quiet">0%</span> : <ErrorRateLink {...props} />}
     </td>
   );
 }

@@ -1,12 +1,10 @@
 /** Lists the callers and dependencies of a service as links. */
 import type { MapEdge } from '../../../src/common/api-types.ts';
 import { getServiceColor } from '../../colors.ts';
-import { pluralize } from '../../format.ts';
-import { countUnattributedCalls, type ServiceMap, describeMapSample, isSampledMap } from '../map/service-map.ts';
-import { buildTracesLink } from '../../shared/period.ts';
-import { buildEdgeQuery } from '../map/edge-query.ts';
-import { ErrorRateLink } from './error-rate-link.tsx';
-import { isComplete } from './rates.ts';
+import { formatCount, pluralize } from '../../format.ts';
+import { isHighErrorRate } from '../../shared/error-rate.ts';
+import { EdgeLink } from '../map/edge-counts.tsx';
+import { countUnattributedCalls, isCompleteMap, type ServiceMap, splitTracesNotice } from '../map/service-map.ts';
 import { buildMapLink, buildServiceLink } from './service-link.ts';
 
 const maxListedNeighbors = 8;
@@ -39,12 +37,18 @@ export function Neighbors({ name, map, isCalled, isCalling }: NeighborsProps) {
         />
         <bdi>{neighbor || '(unnamed service)'}</bdi>
       </a>{' '}
-      <ErrorRateLink
-        failed={edge.errors}
-        total={edge.calls}
-        isEstimate={edge.about === true}
-        href={buildTracesLink(buildEdgeQuery(edge, getKind, true))}
-      />
+      <EdgeLink edge={edge} count="calls" class="calls quiet">
+        {pluralize(edge.calls, 'call')}
+      </EdgeLink>{' '}
+      {edge.errors === 0 ? null : (
+        <EdgeLink
+          edge={edge}
+          count="errors"
+          class={`failures ${isHighErrorRate(edge.errors, edge.calls) ? 'error' : ''}`}
+        >
+          ✕ {formatCount(edge.errors)} failed
+        </EdgeLink>
+      )}
     </span>
   );
   const renderList = (endpoint: 'from' | 'to', hasCalls: boolean) => {
@@ -53,9 +57,7 @@ export function Neighbors({ name, map, isCalled, isCalling }: NeighborsProps) {
     const edges = map.edges
       .filter((edge) => edge[endpoint === 'from' ? 'to' : 'from'] === name)
       .toSorted((a, b) => b.errors - a.errors);
-    if (edges.length === 0 && hasCalls && isSampledMap(map))
-      return <span class="quiet">Could not be determined from {describeMapSample(map)}</span>;
-    if (edges.length === 0) return <span class="quiet">{describeMissingNeighbors(hasCalls, isComplete(map))}</span>;
+    if (edges.length === 0) return <span class="quiet">{describeMissingNeighbors(hasCalls, isCompleteMap(map))}</span>;
     const unattributedCount = endpoint === 'from' ? countUnattributedCalls(map, name) : 0;
     return (
       <>
@@ -77,6 +79,12 @@ export function Neighbors({ name, map, isCalled, isCalling }: NeighborsProps) {
       <dd>{renderList('from', isCalled)}</dd>
       <dt>Dependencies</dt>
       <dd>{renderList('to', isCalling)}</dd>
+      {map?.hasSplitTraces === true ? (
+        <>
+          <dt>Incomplete</dt>
+          <dd>{splitTracesNotice}</dd>
+        </>
+      ) : null}
     </dl>
   );
 }

@@ -84,7 +84,7 @@ export function ServiceView({ path }: ViewProps) {
   const [hasMap, setHasMap] = useState(false);
   const mapRequest = useLongQuery<ServiceMap>(
     period.key,
-    (control) => fetchServiceMap({ ...period.getParameters(), at: name, hops: 1 }, control, 'quick'),
+    (control) => fetchServiceMap({ ...period.getParameters(), at: name, hops: 1 }, control),
     hasMap ? pollOptions : { pollIntervalMs: mapRetryMs },
   );
   useEffect(() => setHasMap(mapRequest.value !== null), [mapRequest.value]);

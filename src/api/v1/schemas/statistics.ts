@@ -211,7 +211,6 @@ const mapNode = schemaFor<MapNode>()(
 );
 
 const callMetrics = {
-  about: [marker, 'Present if the counts are estimates.'],
   calls: [number, 'The number of calls.'],
   errors: [number, 'The number of failed calls.'],
   durations: [numbers, `A histogram. ${bucketDescription}`],
