@@ -20,6 +20,8 @@ export class ApiError extends Error {
   readonly canEstimate: boolean;
   /** Whether the time range needs the archive, which cannot answer the query. */
   readonly needsArchive: boolean;
+  /** The other fields of the error, such as the results of the cells that did respond. */
+  readonly details: object;
 
   constructor(
     code: string,
@@ -34,6 +36,7 @@ export class ApiError extends Error {
   ) {
     super(message);
     this.code = code;
+    this.details = details;
     this.position = details.position ?? null;
     this.length = details.length ?? 0;
     this.suggestion = details.suggestion ?? null;

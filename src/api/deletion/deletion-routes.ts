@@ -4,7 +4,7 @@
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { anonymousName } from '../../config/auth-file.ts';
-import { summarizeGaps } from '../../service/deletion/gaps.ts';
+import { summarizeGaps } from '../../common/deletion-preview.ts';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import type { DeletionPreviewChunk, DeletionPreview, DeletionResult } from '../../common/api-types.ts';
 import type { ApiOptions } from '../api-options.ts';

@@ -17,12 +17,13 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Readable } from 'node:stream';
 import type { DeletionBackend, DeletionMatches } from '../../service/deletion/deletion-backend.ts';
-import { createGap, assertGapsCannotChangeMatches, summarizeGaps } from '../../service/deletion/gaps.ts';
+import { createGap, assertGapsCannotChangeMatches } from '../../service/deletion/gaps.ts';
 import { findFileGaps, findUndecidedGaps } from '../../service/deletion/location-gaps.ts';
 import { applyLogSources } from '../../service/deletion/log-sources.ts';
 import { DeletionSearchPlan } from '../../service/deletion/search-plan.ts';
 import type { Principal } from '../../api/auth/authorizer.ts';
 import { deduplicateFaults } from '../../common/archive-faults.ts';
+import { summarizeGaps } from '../../common/deletion-preview.ts';
 import { badRequest, QuorateError } from '../../common/errors.ts';
 import type {
   ArchivePurgeStatus,

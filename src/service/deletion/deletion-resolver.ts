@@ -1,6 +1,6 @@
 /** Resolves a deletion request to trace IDs, and checks them against the count that the client confirmed. */
 import type { DeletionCommand } from './deletions.ts';
-import { summarizeGaps } from './gaps.ts';
+import { summarizeGaps } from '../../common/deletion-preview.ts';
 import { QuorateError } from '../../common/errors.ts';
 import type {
   DeletionPreviewChunk,

@@ -287,7 +287,7 @@ function formatHeldMessage(blockingHolds: readonly Hold[]): string {
   const holdDescriptions = blockingHolds.slice(0, 3).map(({ traceId, ticket }) => `${traceId} is held for ${ticket}`);
   const omittedCount = blockingHolds.length - holdDescriptions.length;
   const suffix = omittedCount > 0 ? `, and ${omittedCount} more` : '';
-  return `nothing was deleted because of legal holds: ${holdDescriptions.join(', ')}${suffix}. Release the holds with \`quorate trace release\`, or exclude these traces`;
+  return `nothing was deleted because of legal holds: ${holdDescriptions.join(', ')}${suffix}. Release the holds with \`quorate trace release\`, or exclude each trace from the condition with -trace:ID`;
 }
 
 /** Sorts each part lazily, because sorting a million IDs at once would delay heartbeats. */

@@ -4,7 +4,8 @@
  *
  * A response without `gaps` comes from a release that does not report them, so it never counts as complete.
  */
-import type { DeletionCoverage, DeletionGap, DeletionGapReason } from '../../common/api-types.ts';
+import type { DeletionGap, DeletionGapReason } from '../../common/api-types.ts';
+import { summarizeGaps } from '../../common/deletion-preview.ts';
 import { QuorateError } from '../../common/errors.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
 import { canMissingDataPreventMatch } from '../partial-match.ts';
@@ -52,11 +53,4 @@ export function assertGapsCannotChangeMatches(condition: TraceCondition, gaps: r
     `nothing was deleted, because some data is unavailable (${reasons}) and could change which traces match: retry when it is available, or use a condition without negations or upper bounds`,
     { details: { ...summarizeGaps(gaps) } },
   );
-}
-
-/** Removes duplicates, and puts the gaps that make a deletion incomplete first. */
-export function summarizeGaps(allGaps: readonly DeletionGap[]): DeletionCoverage {
-  const distinctGaps = new Map(allGaps.map((gap) => [JSON.stringify([gap.cell, gap.reason, gap.message]), gap]));
-  const gaps = [...distinctGaps.values()].toSorted((a, b) => Number(b.mayRemainReadable) - Number(a.mayRemainReadable));
-  return { complete: !gaps.some((gap) => gap.mayRemainReadable), gaps };
 }

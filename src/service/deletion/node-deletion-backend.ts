@@ -5,6 +5,7 @@
 import { type FileFault, maskLegalHoldFileNames } from '../../common/archive-faults.ts';
 import { createBugError, QuorateError } from '../../common/errors.ts';
 import type { Deletion, DeletionGap, DeletionCoverage } from '../../common/api-types.ts';
+import { summarizeGaps } from '../../common/deletion-preview.ts';
 import { isPermanentGap, listFaults } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import type { TraceCondition } from '../../query/language/query.ts';
@@ -16,7 +17,7 @@ import type { CompletedDeletion, DeletionService, SearchBarrier } from './deleti
 import { findTracesToDelete, type DeletionCriteria } from './traces-to-delete.ts';
 import { getDeletionTenant } from '../../store/log/tombstone-record.ts';
 import type { DeletionBackend, DeletionClient, DeletionMatches } from './deletion-backend.ts';
-import { assertGapsCannotChangeMatches, summarizeGaps } from './gaps.ts';
+import { assertGapsCannotChangeMatches } from './gaps.ts';
 import { findJsonStringGaps } from './json-strings.ts';
 import {
   backupsGap,

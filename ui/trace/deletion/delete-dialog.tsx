@@ -7,7 +7,7 @@ import { getTenant, postJson } from '../../api.ts';
 import { pluralize } from '../../format.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { showToast } from '../../shell/clipboard.ts';
-import { clearSearch } from '../../views/traces/search.ts';
+import { reportTracesDeleted } from '../../shared/deleted-traces.ts';
 
 interface DeleteDialogProps {
   readonly traceId: string;
@@ -37,7 +37,7 @@ export function DeleteDialog({ traceId, spanCount, close }: DeleteDialogProps) {
       return;
     } finally {
       // Even a request that failed may have deleted the trace.
-      clearSearch();
+      reportTracesDeleted();
     }
     close();
     navigate('/ui/');

@@ -5,6 +5,7 @@
 import { signal } from '@preact/signals';
 import { hasAgents } from '../../agent-detection.ts';
 import { ApiError, buildRequestPath, streamJsonLines, type QueryParameters } from '../../api.ts';
+import { onTracesDeleted } from '../../shared/deleted-traces.ts';
 import { type QueryControl, runLongQuery } from '../../long-query.ts';
 import { formatGapFields, parseGapFields } from '../../../src/common/gap-encoding.ts';
 import { isPermanentGap } from '../../../src/common/gaps.ts';
@@ -101,6 +102,7 @@ export function clearSearch(): void {
   controller.abort();
   currentSearch.value = null;
 }
+onTracesDeleted(clearSearch);
 
 const isSameCriteria = (a: SearchCriteria, b: SearchCriteria): boolean => JSON.stringify(a) === JSON.stringify(b);
 

@@ -31,7 +31,7 @@ import { ProgressBar } from '../../output/progress-bar.ts';
 import { getBucketTlsOptions } from '../../client/credentials.ts';
 import { fetchLinearizableOrStale } from '../../client/linearizable-read.ts';
 import { resolveDestination } from '../../destination.ts';
-import { formatRowCounts } from './row-counts.ts';
+import { formatRowCounts } from '../../../common/row-counts.ts';
 import { LogDownload } from '../../client/log-download.ts';
 
 /**

@@ -9,7 +9,7 @@ import { fetchClusterResponse, fetchMemberStatus, type ClusterStatus } from '../
 import { archiveRepairHint, reportSkippedCells } from '../../client/fetch-json.ts';
 import { formatShortTime } from '../../output/local-time.ts';
 import { formatTable } from '../../output/table.ts';
-import { formatRowCounts } from './row-counts.ts';
+import { formatRowCounts } from '../../../common/row-counts.ts';
 
 interface MemberReport {
   readonly url: string;

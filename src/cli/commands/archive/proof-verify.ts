@@ -23,7 +23,7 @@ import { formatZonedTime } from '../../output/local-time.ts';
 import { printAll } from '../../output/print.ts';
 import { sanitizeForTerminal, shouldUseColor, truncateToWidth } from '../../output/terminal-text.ts';
 import { renderTrace } from '../trace/trace-tree.ts';
-import { formatRowCounts } from './row-counts.ts';
+import { formatRowCounts } from '../../../common/row-counts.ts';
 
 const defaultWidth = 120;
 const proofCaveats = [

@@ -1,7 +1,7 @@
 /** `quorate deletions`: shows who deleted what, and which disks still hold the data. */
-import { formatBackupName } from '../../../common/backup-status.ts';
-import { pluralize } from '../../../common/format.ts';
-import type { ArchivePurgeStatus, NodePurgeStatus, Deletion } from '../../../common/api-types.ts';
+import type { Deletion } from '../../../common/api-types.ts';
+import { formatTraceCount } from '../../../common/deletion-preview.ts';
+import { describePurge, listUnpurgedLocations, uncoveredCopiesNote } from '../../../common/purge-status.ts';
 import { connectionSettings, jsonSetting } from '../../../config/client-flags.ts';
 import { createFileSetting } from '../../../config/flag-values.ts';
 import { defineSettings } from '../../../config/settings.ts';
@@ -13,15 +13,8 @@ import { formatLocalTime, formatShortTime } from '../../output/local-time.ts';
 import { formatTable } from '../../output/table.ts';
 import { sanitizeForTerminal, formatJsonLine } from '../../output/terminal-text.ts';
 
-/** Lists the copies that operators must delete themselves. */
-const uncoveredCopiesNote =
-  'Not covered: backups that are not listed (run `quorate backup` again for each), earlier --audit log entries, and copies held by NATS, webhook receivers or users.';
 const otherCellsNote =
   'This status does not cover other cells, which number their deletions separately. Run `quorate deletions` to check all cells.';
-
-/** Returns a phrase such as `312 traces with 4,870 spans`. */
-export const formatTraceCount = (traceCount: number, spanCount: number | null = null): string =>
-  `${pluralize(traceCount, 'trace')}${spanCount === null ? '' : ` with ${pluralize(spanCount, 'span')}`}`;
 
 /** Returns a phrase such as ` in tenant staging`, or nothing for the default tenant. */
 export const formatInTenantPhrase = ({ tenant }: Pick<Deletion, 'tenant'>): string =>
@@ -80,59 +73,22 @@ function formatDeletionList(deletions: readonly Deletion[]): string {
   );
 }
 
-/** Lists the nodes, the archive and the backups that still hold the traces. */
-function formatUnpurgedLocations({ nodes, archive, backups }: Deletion): string {
-  const unpurgedLocations = nodes.filter(({ state }) => state !== 'clean').map(({ id }) => id);
-  if (archive?.sinceMs === null) unpurgedLocations.push('archive');
-  for (const backup of backups)
-    if (!backup.isPurged) unpurgedLocations.push(`backup ${sanitizeForTerminal(formatBackupName(backup))}`);
-  if (unpurgedLocations.length > 0) return unpurgedLocations.join(', ');
-  return backups.length === 0 ? 'nowhere (no backup is tracked)' : 'nowhere';
+function formatUnpurgedLocations(deletion: Deletion): string {
+  const locations = listUnpurgedLocations(deletion);
+  if (locations.length > 0) return sanitizeForTerminal(locations.join(', '));
+  return deletion.backups.length === 0 ? 'nowhere (no backup is tracked)' : 'nowhere';
 }
 
 function formatDeletion(deletion: Deletion): string {
-  const { traces, spans, by, ticket, atMs, nodes, archive, backups, cell } = deletion;
+  const { traces, spans, by, ticket, atMs, cell } = deletion;
   const cellSuffix = cell === undefined ? '' : ` in cell ${sanitizeForTerminal(cell)}`;
   const attribution = `${by === null ? '' : ` by ${sanitizeForTerminal(by)}`} on ${formatLocalTime(atMs).slice(0, 16)}${ticket === null ? '' : ` (${sanitizeForTerminal(ticket)})`}`;
-  const locations = groupByPurgeState(nodes);
-  if (archive !== null) locations.push(['archive', formatArchivePurge(archive)]);
-  for (const backup of backups) {
-    const state = backup.isPurged ? 'purged' : 'waiting for `quorate backup` to purge it';
-    locations.push(['backup', `${sanitizeForTerminal(formatBackupName(backup))}: ${state}`]);
-  }
-  const width = Math.max(0, ...locations.map(([name]) => name.length));
+  const locations = describePurge(deletion, formatShortTime);
+  const width = Math.max(0, ...locations.map(({ name }) => name.length));
   return [
     `${formatTraceCount(traces, spans)}${formatInTenantPhrase(deletion)}, deleted${attribution} and no longer readable${cellSuffix}.`,
-    ...locations.map(([name, text]) => `${name.padEnd(width)}  ${text}`),
+    ...locations.map(({ name, status }) => sanitizeForTerminal(`${name.padEnd(width)}  ${status}`)),
     ...(cell === undefined ? [] : [otherCellsNote]),
     uncoveredCopiesNote,
   ].join('\n');
-}
-
-/**
- * Keyed by the purge state in the API response: `clean` is purged, `cleaning` is in progress, and `away` is
- * unreachable.
- */
-const stateFormatters = {
-  clean: (time: string) => `purged${time && ` at ${time}`}`,
-  cleaning: () => 'purge in progress',
-  away: (time: string) => `down${time && ` since ${time}`}: the data is still on disk`,
-} as const;
-
-/** Returns one line for each group of nodes with the same purge status. */
-function groupByPurgeState(nodes: readonly NodePurgeStatus[]): [names: string, text: string][] {
-  const idsByText = new Map<string, string[]>();
-  for (const { id, state, sinceMs } of nodes) {
-    const text = stateFormatters[state](sinceMs === null ? '' : formatShortTime(sinceMs));
-    idsByText.set(text, [...(idsByText.get(text) ?? []), id]);
-  }
-  return [...idsByText].map(([text, ids]) => [ids.join(', '), text]);
-}
-
-function formatArchivePurge({ files, left: remainingFileCount, sinceMs, failure }: ArchivePurgeStatus): string {
-  const failureNote = failure === null ? '' : `. The purge is currently blocked: ${sanitizeForTerminal(failure)}`;
-  if (remainingFileCount > 0) return `${pluralize(remainingFileCount, 'file')} left to rewrite${failureNote}`;
-  return sinceMs === null
-    ? `purge in progress${failureNote}`
-    : `${files === 0 ? '' : `${pluralize(files, 'file')}, `}purged at ${formatShortTime(sinceMs)}`;
 }

@@ -9,7 +9,16 @@ import { QuorateError } from '../../../common/errors.ts';
 import { pluralize } from '../../../common/format.ts';
 import { versionHeader } from '../../../common/version.ts';
 import { gapsCoveredByTombstone } from '../../../service/deletion/deletion-resolver.ts';
-import { summarizeGaps } from '../../../service/deletion/gaps.ts';
+import {
+  countTracesToConfirm,
+  describeDeletionGap,
+  describeMatches,
+  describeNoMatch,
+  formatTraceCount,
+  hasTracesToDelete,
+  readDeletionPreview,
+  summarizeGaps,
+} from '../../../common/deletion-preview.ts';
 import { ConfigError, InvalidValue, defineSettings } from '../../../config/settings.ts';
 import type { DeletionPreviewChunk, DeletionPreview, DeletionGap, DeletionResult } from '../../../common/api-types.ts';
 import { limits } from '../../../common/limits.ts';
@@ -22,7 +31,7 @@ import { fetchBackups } from '../../backup/cluster-state.ts';
 import { formatBackupName } from '../../../common/backup-status.ts';
 import { backupSettings } from '../data/backup.ts';
 import type { TenantMatches } from './backup-matches.ts';
-import { formatInTenantPhrase, formatTraceCount } from './deletions.ts';
+import { formatInTenantPhrase } from './deletions.ts';
 import {
   createTruncatedResponseError,
   fetchJson,
@@ -267,7 +276,7 @@ async function deleteWhere(selection: DeletionSelection, settings: DeleteSetting
   const searchedTenants = searches.flatMap(({ preview }) => preview.tenants ?? []);
   if (searchedTenants.length > 0) process.stdout.write(`Searched ${formatTenants(searchedTenants)}.\n`);
   const gaps = [...scope.gaps, ...(await addBackupNames(settings.url, searchGaps))];
-  const matches = searches.filter(({ preview }) => preview.traces > 0 || preview.unfinished !== undefined);
+  const matches = searches.filter(({ preview }) => hasTracesToDelete(preview));
   if (!(await confirmMatches(matches, gaps, settings.confirm))) {
     requireCompleteDeletion(gaps, 'nothing was deleted, and ');
     return;
@@ -356,11 +365,13 @@ async function confirmMatches(
       `--confirm is ${confirmedCount}, but the condition matches ${formatTraceCount(traceCount)}: nothing was deleted; review the matches and confirm their count`,
     );
   }
-  if (matches.length === 0) process.stdout.write(`${formatNoMatch(gaps)}\n`);
-  for (const { tenant, preview } of matches)
-    process.stdout.write(`${tenant === null ? '' : `${sanitizeForTerminal(tenant)}: `}${formatMatches(preview)}\n`);
+  if (matches.length === 0) process.stdout.write(`${describeNoMatch(gaps)}\n`);
+  for (const { tenant, preview } of matches) {
+    const text = describeMatches(preview).map(sanitizeForTerminal).join('\n');
+    process.stdout.write(`${tenant === null ? '' : `${sanitizeForTerminal(tenant)}: `}${text}\n`);
+  }
   printGaps(gaps);
-  return confirmedCount !== null || promptForCount(traceCount === 0 ? retryCount : traceCount);
+  return confirmedCount !== null || promptForCount(countTracesToConfirm(matches.map(({ preview }) => preview)));
 }
 
 async function promptForCount(count: number): Promise<boolean> {
@@ -388,20 +399,21 @@ async function findMatches(
     for (const id of ids) seenIds.add(id);
   };
   const bar = new ProgressBar();
+  const addChunk = (chunk: DeletionPreviewChunk): void => {
+    addIds(chunk.traceIds);
+    if (traceIds.size > limits.deletionTracesMax)
+      throw new CommandError(
+        `more than ${limits.deletionTracesMax} traces match: delete them in batches with --from and --to`,
+      );
+    const searchedRange =
+      chunk.searchedTo === null ? '' : `, searched back to ${formatShortTime(Number(chunk.searchedTo) / 1e6)}`;
+    bar.showStatus(`${formatTraceCount(traceIds.size)}${searchedRange}`);
+  };
   const search = async (body: object): Promise<DeletionPreview> => {
-    for await (const line of fetchLines(settings.url, path, createRequestOptions(tenant, body))) {
-      const chunk = line as DeletionPreviewChunk | DeletionPreview;
-      if (!('traceIds' in chunk)) return chunk;
-      addIds(chunk.traceIds);
-      if (traceIds.size > limits.deletionTracesMax)
-        throw new CommandError(
-          `more than ${limits.deletionTracesMax} traces match: delete them in batches with --from and --to`,
-        );
-      const searchedRange =
-        chunk.searchedTo === null ? '' : `, searched back to ${formatShortTime(Number(chunk.searchedTo) / 1e6)}`;
-      bar.showStatus(`${formatTraceCount(traceIds.size)}${searchedRange}`);
-    }
-    throw createTruncatedResponseError(settings.url);
+    const lines = fetchLines(settings.url, path, createRequestOptions(tenant, body));
+    const totals = await readDeletionPreview(lines, addChunk);
+    if (totals === null) throw createTruncatedResponseError(settings.url);
+    return totals;
   };
   const previews: DeletionPreview[] = [];
   try {
@@ -438,39 +450,6 @@ async function assertServerAgrees(url: string, bodies: readonly object[], isVerb
   }
 }
 
-function formatNoMatch(gaps: readonly DeletionGap[]): string {
-  if (!summarizeGaps(gaps).complete) return 'No matching trace was found, but the search was incomplete.';
-  if (gaps.some(({ reason }) => reason === 'time-range')) return 'No trace matches in this time range.';
-  if (gaps.some(({ reason }) => reason === 'hash-key')) return 'No trace matches the value or its current hash.';
-  return 'No trace matches, so there is nothing to delete.';
-}
-
-function formatMatches(preview: DeletionPreview): string {
-  const { traces: traceCount, spans: spanCount, matching: matchingSpanCount, unfinished: unfinishedDeletion } = preview;
-  const lines: string[] = [];
-  if (traceCount > 0 && spanCount === 0)
-    lines.push(
-      traceCount === 1
-        ? '1 trace matches. It has only log records, which will be deleted.'
-        : `${formatTraceCount(traceCount)} match. They have only log records, which will be deleted.`,
-    );
-  else if (traceCount > 0) {
-    const matches = `${pluralize(matchingSpanCount, 'span')} in ${formatTraceCount(traceCount)} ${matchingSpanCount === 1 ? 'matches' : 'match'}.`;
-    const subject =
-      spanCount === 1
-        ? 'It'
-        : `All ${pluralize(spanCount, 'span')} of ${traceCount === 1 ? 'this trace' : 'these traces'}`;
-    lines.push(`${matches} ${subject} will be deleted.`);
-  }
-  if (unfinishedDeletion !== undefined) {
-    const cells = `${unfinishedDeletion.cells.length === 1 ? 'cell' : 'cells'} ${sanitizeForTerminal(unfinishedDeletion.cells.join(', '))}`;
-    lines.push(
-      `An earlier deletion of ${formatTraceCount(unfinishedDeletion.traces)} is unfinished in ${cells}, and will be completed.`,
-    );
-  }
-  return lines.join('\n');
-}
-
 const formatTenants = (names: readonly string[]): string =>
   `${names.length === 1 ? 'tenant' : 'tenants'} ${sanitizeForTerminal(names.join(', '))}`;
 
@@ -489,10 +468,7 @@ function printResult(result: DeletionResult, gaps: readonly DeletionGap[]): void
   );
 }
 
-function formatGap({ mayRemainReadable, cell, message }: DeletionGap): string {
-  const label = mayRemainReadable ? 'Incomplete' : 'Note';
-  return sanitizeForTerminal(`${label}${cell === undefined ? '' : ` (cell ${cell})`}: ${message}`);
-}
+const formatGap = (gap: DeletionGap): string => sanitizeForTerminal(describeDeletionGap(gap));
 
 function printGaps(gaps: readonly DeletionGap[]): void {
   for (const gap of summarizeGaps(gaps).gaps) process.stdout.write(`${formatGap(gap)}\n`);
