@@ -120,6 +120,25 @@ export default defineConfig({
         'unicorn/require-post-message-target-origin': 'off',
       },
     },
+    // Whatever outlives the page must end with the session, which storage.ts and router.ts ensure.
+    {
+      files: ['ui/**'],
+      rules: {
+        'no-restricted-globals': [
+          'error',
+          'localStorage',
+          'sessionStorage',
+          'indexedDB',
+          'caches',
+          'history',
+          'SharedWorker',
+        ],
+      },
+    },
+    {
+      files: ['ui/{router,settings,stored-settings}.ts', 'ui/manual/**', 'ui/saved/saved.tsx'],
+      rules: { 'no-restricted-globals': 'off' },
+    },
     // These files also run in browsers, and import only types from read-trace.ts.
     {
       files: ['src/otlp/agents/**', 'src/otlp/span-outcome.ts', 'src/otlp/format-value.ts'],

@@ -5,30 +5,19 @@
 import { signal } from '@preact/signals';
 import { genAiKeys } from '../src/otlp/agents/genai-keys.ts';
 import { fetchAttributeKeys, getTenant } from './api.ts';
-import { proxyPath } from './proxy-path.ts';
-import { tokenVersion } from './token.ts';
+import { createStorageSlot } from './storage.ts';
 
 export const hasAgents = signal(false);
 
-const getStorageKey = (): string => `quorate-agents${proxyPath}${getTenant() === null ? '' : `?${getTenant()}`}`;
 const tokenCountKeys: ReadonlySet<string> = new Set([...genAiKeys.read, ...genAiKeys.written]);
 
-/** Checks at startup and after every change of the auth token, until agents are detected. */
-export function detectAgents(): void {
-  try {
-    hasAgents.value = localStorage.getItem(getStorageKey()) !== null;
-  } catch {
-    // Without local storage, the check runs on every page load.
+export async function detectAgents(): Promise<void> {
+  const detection = createStorageSlot<true>(`agents ${getTenant() ?? ''}`, 'user');
+  if (detection.read() === null) {
+    // The views send their own requests and report failures.
+    const keys = await fetchAttributeKeys().catch(() => []);
+    if (!keys.some((key) => tokenCountKeys.has(key))) return;
+    detection.write(true);
   }
-  tokenVersion.subscribe(() => void checkForAgents());
-}
-
-async function checkForAgents(): Promise<void> {
-  try {
-    if (hasAgents.peek() || !(await fetchAttributeKeys()).some((key) => tokenCountKeys.has(key))) return;
-    hasAgents.value = true;
-    localStorage.setItem(getStorageKey(), '');
-  } catch {
-    // Ignore the error: the views send their own requests and report failures.
-  }
+  hasAgents.value = true;
 }

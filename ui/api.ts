@@ -76,7 +76,7 @@ export function reportMissingCells(gaps: readonly Gap[]): void {
 let token: string | null = null;
 let errorListener: (error: ApiError) => void = () => undefined;
 
-/** Sets the bearer token for subsequent requests. Pass null to send no token. */
+/** Sets the bearer token of all requests. Call it once, before the first request (see session.ts). */
 export function setAuthToken(newToken: string | null): void {
   token = newToken;
 }
@@ -96,10 +96,7 @@ export const getTenant = (): string | null => tenant;
 export function setErrorListener(listener: (error: ApiError) => void): void {
   errorListener = listener;
 }
-/** Notifies the error listener, unless `requestToken` has been replaced in the meantime. */
-export function reportApiError(error: ApiError, requestToken: string | null): void {
-  if (requestToken === token) errorListener(error);
-}
+export const reportApiError = (error: ApiError): void => errorListener(error);
 
 /** Appends a query string to `path`, omitting null and undefined values. */
 export function buildRequestPath(path: string, parameters: QueryParameters = {}): string {
@@ -117,16 +114,16 @@ export interface RequestOptions extends RequestInit {
 
 /** Sends a request. Throws `ApiError` if the node is unreachable or returns an error. */
 export async function sendRequest(path: string, options: RequestOptions = {}): Promise<Response> {
-  const requestToken = token;
   const sentMs = Date.now();
   let response: Response;
   try {
-    const authorization = requestToken === null ? {} : { authorization: `Bearer ${requestToken}` };
+    const authorization = token === null ? {} : { authorization: `Bearer ${token}` };
     // `fetch` rejects some characters in a header. Escape them, so that the node reports the invalid name.
     const tenantHeaders =
       tenant === null ? {} : { [tenantHeader]: tenant.split('|').map(encodeURIComponent).join('|') };
     const headers = { ...authorization, ...tenantHeaders, ...options.headers };
-    response = await fetch(proxyPath + path, { ...options, headers });
+    // The browser's HTTP cache would keep the response after the session, and replay it on Back.
+    response = await fetch(proxyPath + path, { ...options, headers, cache: 'no-store' });
   } catch (error) {
     if (options.signal?.aborted === true) throw error;
     throw new ApiError('no-answer', 'This node is not responding. Check that it is running.');
@@ -141,7 +138,7 @@ export async function sendRequest(path: string, options: RequestOptions = {}): P
     ...details
   } = await parseErrorResponse(response);
   const error = new ApiError(code, message, details);
-  if (options.isSilent !== true) reportApiError(error, requestToken);
+  if (options.isSilent !== true) reportApiError(error);
   throw error;
 }
 

@@ -2,7 +2,6 @@
 import { signal } from '@preact/signals';
 import type { ApiResponse } from '../src/api/v1/client-types.ts';
 import { ApiError, getJson } from './api.ts';
-import { tokenVersion } from './token.ts';
 
 /** A member in the response of `GET /api/v1/cluster` (docs/http.md). */
 export type ClusterMember = Omit<
@@ -71,8 +70,7 @@ export function startFastPolling(intervalMs: number): () => void {
 }
 
 export function startClusterPolling(): void {
-  // Poll immediately, and again whenever the token changes.
-  tokenVersion.subscribe(() => void pollCluster());
+  void pollCluster();
   setInterval(() => void pollCluster(), pollIntervalMs);
   document.addEventListener('visibilitychange', () => void pollCluster());
 }

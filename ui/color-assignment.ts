@@ -7,8 +7,7 @@
 import { hourMs } from '../src/common/units.ts';
 import { getJson, getTenant } from './api.ts';
 import { assignedColors, colorHooks, type ColorIndexes, hashServiceName, paletteSize } from './colors.ts';
-import { tokenVersion, authError } from './token.ts';
-import { proxyPath } from './proxy-path.ts';
+import { createStorageSlot } from './storage.ts';
 import type { CallRates } from './views/services/rates.ts';
 
 /** The palette starts with this many well-separated colors. The rest are used only when these run out. */
@@ -41,17 +40,12 @@ export function assignColorIndexes(services: Iterable<string>, assigned: ColorIn
   return indexes;
 }
 
-/** Stores hashes and not names, which the next user of the browser may not be allowed to read. */
-const getStorageKey = (): string => `quorate-colors${proxyPath} ${getTenant() ?? ''}`;
+const getColorSlot = () => createStorageSlot<[hash: number, index: number][]>(`colors ${getTenant() ?? ''}`, 'session');
 
 /** Returns the assignment that any tab stored last. */
 function readStoredColors(): ColorIndexes {
-  try {
-    return new Map(JSON.parse(localStorage.getItem(getStorageKey()) ?? '[]') as [number, number][]);
-  } catch {
-    // Storage is unavailable or unreadable.
-    return assignedColors.peek();
-  }
+  const stored = getColorSlot().read();
+  return Array.isArray(stored) ? new Map(stored) : assignedColors.peek();
 }
 
 /** Returns the colors of all services. An older service keeps its stored color, unless an active one has taken it. */
@@ -76,11 +70,7 @@ function publishColors(): void {
   const json = JSON.stringify([...indexes]);
   // Avoid redrawing every chart and row if nothing has changed.
   if (json !== JSON.stringify([...assignedColors.peek()])) assignedColors.value = indexes;
-  try {
-    localStorage.setItem(getStorageKey(), json);
-  } catch {
-    // Storage is unavailable.
-  }
+  getColorSlot().write([...indexes]);
 }
 
 function addUnassignedService(service: string): void {
@@ -104,13 +94,13 @@ async function refreshColors(): Promise<boolean> {
 async function refreshWithRetries(): Promise<void> {
   for (let delayMs = 1_000; !(await refreshColors()) && delayMs < pollIntervalMs / 4; delayMs *= 2) {
     await new Promise((resolve) => setTimeout(resolve, delayMs));
-    if (document.hidden || authError.peek() !== null) return;
+    if (document.hidden) return;
   }
 }
 
 export function startColorAssignment(): void {
   assignedColors.value = readStoredColors();
   colorHooks.onUnassigned = addUnassignedService;
-  tokenVersion.subscribe(() => void refreshWithRetries());
+  void refreshWithRetries();
   setInterval(() => document.hidden || void refreshColors(), pollIntervalMs);
 }

@@ -9,7 +9,6 @@ import { ApiError, sendRequest } from './api.ts';
 import { clusterError } from './cluster-status.ts';
 import { pluralize } from './format.ts';
 import { alertsBadge } from './shell/alerts-badge.ts';
-import { findUnavailableTenant } from './shell/tenant-switcher.tsx';
 import { tenantList } from './tenant.ts';
 import { fetchFromCells } from './views/alerts/fetch-cells.ts';
 
@@ -23,12 +22,10 @@ const permanentErrorCodes = ['forbidden', 'unauthenticated'];
 
 /** False if the node is unreachable or would reject the request, which the browser would log as an error. */
 const canPoll = (): boolean =>
-  tenantList.value !== null &&
-  findUnavailableTenant() === null &&
-  !['no-answer', 'unauthenticated'].includes(clusterError.value?.code ?? '');
+  tenantList.value !== null && !['no-answer', 'unauthenticated'].includes(clusterError.value?.code ?? '');
 
 let isStopped = false;
-/** Identifies the latest poll, so that a response for the previous token is dropped. */
+/** Identifies the latest poll, so that a late response to an earlier one is dropped. */
 let pollCount = 0;
 
 async function pollFiringRules(): Promise<void> {
@@ -68,8 +65,8 @@ function FiringBadge() {
 
 export function startFiringRulePolling(): void {
   alertsBadge.value = <FiringBadge />;
-  // Restart when the node accepts requests again, and when the tenants are reloaded for a new token.
-  computed(() => canPoll() && tenantList.value).subscribe(() => {
+  // Restart when the node accepts requests again.
+  computed(canPoll).subscribe(() => {
     isStopped = false;
     void pollFiringRules();
   });

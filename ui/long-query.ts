@@ -7,7 +7,6 @@ import {
   ApiError,
   buildRequestPath,
   createCutOffError,
-  getAuthToken,
   type QueryParameters,
   readResponseLines,
   reportApiError,
@@ -36,7 +35,6 @@ export async function runLongQuery<Body>(
   { onPartial, ...options }: RequestOptions & { readonly onPartial?: ((body: Body) => void) | undefined } = {},
 ): Promise<QueryResponse<Body>> {
   const headers = { ...options.headers, accept: ndjsonContentType };
-  const token = getAuthToken();
   const response = await sendRequest(withMaxTimeout(path), { ...options, headers, signal });
   let hasAdvanced = false;
   const outcome = await readQueryStream<Body>(readResponseLines(response, signal), {
@@ -52,7 +50,7 @@ export async function runLongQuery<Body>(
     // `ErrorMessage` takes `unavailable` for a loss of quorum, and would repeat a query that times out forever.
     const error = new ApiError(hasAdvanced && code === 'unavailable' ? 'cut-off' : code, message, details);
     // A token can expire while its query runs.
-    reportApiError(error, token);
+    reportApiError(error);
     throw error;
   }
   reportMissingCells(outcome.gaps);

@@ -9,31 +9,38 @@ import { startClusterPolling } from './cluster-status.ts';
 import { watchTheme } from './colors.ts';
 import { commonShortcuts, installShortcuts, traceShortcuts, viewShortcuts } from './shortcuts.ts';
 import { startColorAssignment } from './color-assignment.ts';
-import { loadSession } from './session.ts';
+import { access, getClient, startSession } from './session.ts';
 import { persistSettings } from './settings.ts';
 import { Shell } from './shell/shell.tsx';
-import { startTenantSelection } from './tenant.ts';
+import { findUnavailableTenant, startTenantSelection } from './tenant.ts';
 import { startTimeZoneTracking } from './time-zone.ts';
-import { restoreToken } from './token.ts';
 import { startTeamSettingsPolling } from './team-settings.ts';
 
+function startPage(): void {
+  const isLocked = access.peek().kind === 'denied';
+  const client = getClient();
+  startRouter({ isLocked, entryOwner: client === null || client.isAnonymous ? null : client.id });
+  startTimeZoneTracking();
+  startTenantSelection();
+  installShortcuts(commonShortcuts, viewShortcuts, traceShortcuts);
+  if (!isLocked) startClusterPolling();
+  // Without a quorum, the user can opt in to stale reads: see `StaleReadBanner` in shell/shell.tsx.
+  setDefaultParameters(() => ({ consistency: currentLocation.peek().parameters['consistency'] }));
+  if (!isLocked && findUnavailableTenant() === null) startBackgroundRequests();
+  render(<Shell />, document.body);
+}
+
+function startBackgroundRequests(): void {
+  void detectAgents();
+  startColorAssignment();
+  startTeamSettingsPolling();
+  // The badge is not needed for the first paint, and its absence is no error.
+  import('./firing-rules.tsx').then(
+    ({ startFiringRulePolling }) => startFiringRulePolling(),
+    () => undefined,
+  );
+}
+
 persistSettings();
-restoreToken();
 watchTheme();
-startRouter();
-startTimeZoneTracking();
-startTenantSelection();
-installShortcuts(commonShortcuts, viewShortcuts, traceShortcuts);
-startClusterPolling();
-void loadSession();
-// Without a quorum, the user can opt in to stale reads: see `StaleReadBanner` in shell/shell.tsx.
-setDefaultParameters(() => ({ consistency: currentLocation.peek().parameters['consistency'] }));
-detectAgents();
-startColorAssignment();
-startTeamSettingsPolling();
-// The badge is not needed for the first paint, and its absence is no error.
-import('./firing-rules.tsx').then(
-  ({ startFiringRulePolling }) => startFiringRulePolling(),
-  () => undefined,
-);
-render(<Shell />, document.body);
+void startSession().then((isOpen) => isOpen && startPage());

@@ -24,6 +24,41 @@ export const currentLocation = signal<UiLocation>({ path: '/ui/', parameters: {}
 /** It may be invalid. Views read the page's zone from `settings`. */
 export const urlTimeZone = computed(() => currentLocation.value.parameters['timeZone'] ?? null);
 
+/** The state of a history entry. A page cannot delete entries, so each one records whose it is. */
+interface HistoryEntry {
+  /** The ID of the client that was signed in, or null if anyone may return to the entry. */
+  readonly owner: string | null;
+  readonly values?: Readonly<Record<string, unknown>>;
+}
+
+/** Who uses the page. */
+interface Viewer {
+  /** Whether the page shows only a prompt for credentials. Entries then keep their owners. */
+  readonly isLocked: boolean;
+  readonly entryOwner: string | null;
+}
+
+let viewer: Viewer = { isLocked: false, entryOwner: null };
+/** Carries the owner of an entry through the identity provider, whose redirect creates a new entry. */
+const ownerParameter = 'entryOwner';
+
+const getEntry = (): HistoryEntry => ({ owner: null, ...(history.state as Partial<HistoryEntry> | null) });
+
+export const hasEntryOwner = (): boolean => getEntry().owner !== null;
+
+/** Returns what `setEntryState` stored in the current history entry, or null. The value is not validated. */
+export const getEntryState = <Value>(name: string): Value | null => (getEntry().values?.[name] ?? null) as Value | null;
+
+/** Stores a position or a cursor for Back and reload. Browsers write it to disk, so it must not hold span data. */
+export function setEntryState(name: string, value: unknown): void {
+  const entry = getEntry();
+  history.replaceState({ ...entry, values: { ...entry.values, [name]: value } } satisfies HistoryEntry, '');
+}
+
+/** Returns the URL at which to continue after signing in. Only the owner of the current entry will get its view. */
+export const formatReturnUrl = (): string =>
+  formatUrl(withParameters(currentLocation.value, { [ownerParameter]: getEntry().owner }));
+
 export function parseLocation(url: string): UiLocation {
   const { pathname, searchParams } = new URL(url, 'http://node');
   return { path: pathname, parameters: Object.fromEntries(searchParams) };
@@ -64,7 +99,7 @@ export function navigate(url: string): void {
   const { consistency } = currentLocation.peek().parameters;
   const nextLocation = withPageContext(parseLocation(url));
   const target = consistency === undefined ? nextLocation : withParameters(nextLocation, { consistency });
-  history.pushState(null, '', proxyPath + formatUrl(target));
+  history.pushState({ owner: viewer.entryOwner } satisfies HistoryEntry, '', proxyPath + formatUrl(target));
   currentLocation.value = target;
 }
 
@@ -80,15 +115,28 @@ export const replaceParameters = (changes: ParameterChanges): void =>
 export function replaceLocation(nextLocation: UiLocation): void {
   const url = formatUrl(nextLocation);
   if (url === formatUrl(currentLocation.peek())) return;
-  history.replaceState(null, '', proxyPath + url);
+  history.replaceState(history.state, '', proxyPath + url);
   currentLocation.value = nextLocation;
 }
 
+/** Reads the current history entry. That of another client becomes the start page, because its URL holds their query. */
+function syncLocation(): void {
+  const linked = parseLocation(location.pathname.slice(proxyPath.length) + location.search);
+  const entry = getEntry();
+  const owner = linked.parameters[ownerParameter] ?? entry.owner;
+  const isForeign = !viewer.isLocked && owner !== null && owner !== viewer.entryOwner;
+  const target = isForeign
+    ? withPageContext({ path: '/ui/', parameters: {} })
+    : withParameters(linked, { [ownerParameter]: null });
+  const nextEntry: HistoryEntry = { ...(isForeign ? {} : entry), owner: viewer.isLocked ? owner : viewer.entryOwner };
+  const isUrlChanged = isForeign || ownerParameter in linked.parameters;
+  history.replaceState(nextEntry, '', isUrlChanged ? proxyPath + formatUrl(target) : null);
+  currentLocation.value = target;
+}
+
 /** Starts handling the browser's back button and clicks on links within the UI. */
-export function startRouter(): void {
-  const syncLocation = (): void => {
-    currentLocation.value = parseLocation(location.pathname.slice(proxyPath.length) + location.search);
-  };
+export function startRouter(pageViewer: Viewer): void {
+  viewer = pageViewer;
   syncLocation();
   installLinkHook();
   addEventListener('popstate', syncLocation);

@@ -4,7 +4,6 @@ import type { TeamSettings } from '../src/common/api-types.ts';
 import { minuteMs } from '../src/common/units.ts';
 import { getJson } from './api.ts';
 import { settings } from './settings.ts';
-import { tokenVersion } from './token.ts';
 
 /** Null until loaded. */
 export const teamSettings = signal<TeamSettings | null>(null);
@@ -17,16 +16,12 @@ export const teamSearches = computed(
 export const logUrlTemplate = computed(() => settings.value.logs || (teamSettings.value?.logUrlTemplate ?? ''));
 
 async function refreshTeamSettings(): Promise<void> {
-  const version = tokenVersion.peek();
   // The UI works without these settings.
   const response = await getJson<TeamSettings>('/api/v1/team-settings').catch(() => null);
-  if (response !== null && version === tokenVersion.peek()) teamSettings.value = response;
+  if (response !== null) teamSettings.value = response;
 }
 
 export function startTeamSettingsPolling(): void {
-  tokenVersion.subscribe(() => {
-    teamSettings.value = null;
-    void refreshTeamSettings();
-  });
+  void refreshTeamSettings();
   setInterval(() => document.hidden || void refreshTeamSettings(), minuteMs);
 }

@@ -29,6 +29,7 @@ import type { TenantRegistry } from './auth/tenant-registry.ts';
 /** Dependencies of the HTTP and gRPC servers, on both a node and a gateway. */
 export interface ServerOptions {
   readonly authorizer: Authorizer;
+  readonly hasAuthFile?: boolean;
   readonly tenants: Pick<TenantRegistry, 'countQuery' | 'isNamed'>;
   readonly audit: AuditLog;
   /** Null if clients connect without TLS. */

@@ -26,6 +26,13 @@ export const invalidTenantNameMessage =
 
 export const formatTenantHeader = (tenants: Iterable<string>): string => [...tenants].join('|');
 
+export interface ClientIdentity {
+  /** Differs between two clients of the same name, if one is a token and the other a user of an identity provider. */
+  readonly id: string;
+  readonly name: string;
+  readonly isAnonymous: boolean;
+}
+
 /** The response of `GET /api/v1/tenants`. */
 export interface TenantList {
   /** The tenants that the client has been granted by name, which excludes `anyTenant`. */
@@ -33,6 +40,8 @@ export interface TenantList {
   readonly canSelectAny: boolean;
   /** The tenants that a read with the same headers covers, or `anyTenant`. Empty if they cannot be read together. */
   readonly selected: readonly string[];
+  /** Absent without `--auth`. */
+  readonly client?: ClientIdentity;
 }
 
 export const defaultTenants: ReadonlySet<string> = new Set([defaultTenant]);

@@ -73,7 +73,7 @@ export async function proxyRoutes(server: FastifyInstance, options: ProxyOptions
     const { declaration } = routeOptions.config;
     // For a client with only a certificate, a node would list the tenants of the gateway's own token.
     if (declaration === declaredRoutes.listTenants && options.hasAuthFile)
-      return reply.send(describeTenants(request.principal));
+      return reply.send(describeTenants(request.principal, true));
     // A stop permit applies to the node that receives the request, which may not be the one that the client will stop.
     if (
       declaration === declaredRoutes.requestStopPermit &&

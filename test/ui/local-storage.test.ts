@@ -7,19 +7,20 @@ import {
   saveNamedSearch,
 } from '../../ui/search-box/saved-searches.ts';
 import { persistSettings, updateSettings } from '../../ui/settings.ts';
+import { setStorageOwner } from '../../ui/storage.ts';
+import { stubStorage } from './stub-storage.ts';
 
-const storage = new Map<string, string>();
-const readStored = (key: string): unknown => JSON.parse(storage.get(key) ?? 'null');
+const readStored = (key: string): unknown => JSON.parse(localStorage.getItem(key) ?? 'null');
 
 beforeEach(() => {
-  storage.clear();
   vi.stubGlobal('document', { documentElement: { dataset: {} } });
-  vi.stubGlobal('localStorage', {
-    getItem: (key: string) => storage.get(key) ?? null,
-    setItem: (key: string, value: string) => void storage.set(key, value),
-  });
+  stubStorage('localStorage');
+  setStorageOwner('everyone');
 });
-afterEach(() => vi.unstubAllGlobals());
+afterEach(() => {
+  setStorageOwner('nobody');
+  vi.unstubAllGlobals();
+});
 
 test.each([
   ['running', () => recordSuccessfulSearch('error')],
@@ -27,7 +28,7 @@ test.each([
   ['removing', () => removeSearch('error')],
 ])('%s a search keeps one that another tab has saved', (name, change) => {
   const otherSearch = { q: 'service:checkout', name };
-  storage.set('quorate-searches', JSON.stringify([otherSearch]));
+  localStorage.setItem('quorate-searches', JSON.stringify([otherSearch]));
   recordTypedQuery('error');
   change();
   expect(readStored('quorate-searches')).toContainEqual(otherSearch);
@@ -35,7 +36,7 @@ test.each([
 
 test('changing a setting keeps one that another tab has changed', () => {
   persistSettings();
-  storage.set('quorate', JSON.stringify({ columns: 'user.id' }));
+  localStorage.setItem('quorate', JSON.stringify({ columns: 'user.id' }));
   updateSettings({ namesWidth: 300 });
   expect(readStored('quorate')).toMatchObject({ columns: 'user.id', namesWidth: 300 });
 });

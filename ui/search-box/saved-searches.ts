@@ -1,6 +1,6 @@
-/** Searches kept in local storage: recent ones that returned results, and those that the user has named. */
-import { signal } from '@preact/signals';
-import { proxyPath } from '../proxy-path.ts';
+/** Searches kept in the browser: recent ones that returned results, and those that the user has named. */
+import { computed } from '@preact/signals';
+import { createStorageSlot } from '../storage.ts';
 
 export interface SavedSearch {
   /** The query text. */
@@ -9,12 +9,12 @@ export interface SavedSearch {
   readonly name: string | null;
 }
 
-/** Includes the proxy path, because clusters behind one proxy share the browser's storage. */
-const storageKey = `quorate-searches${proxyPath}`;
+const namedSlot = createStorageSlot<readonly SavedSearch[]>('searches', 'user');
+const recentSlot = createStorageSlot<readonly SavedSearch[]>('searches', 'session');
 const maxRecentSearches = 8;
 
 /** Named searches come first, followed by recent searches, newest first. */
-export const savedSearches = signal<readonly SavedSearch[]>(loadSearches() ?? []);
+export const savedSearches = computed(loadSearches);
 /** Only typed queries are recorded. Queries from links would flood the history. */
 let lastTypedQuery: string | null = null;
 
@@ -26,7 +26,6 @@ export const saveNamedSearch = (q: string, name: string): void =>
   updateSearches((searches) => withSearch(searches, { q, name }));
 export const removeSearch = (q: string): void =>
   updateSearches((searches) => searches.filter((search) => search.q !== q));
-export const clearRecentSearches = (): void => updateSearches((searches) => searches.filter(isNamed));
 
 const isNamed = (search: SavedSearch): boolean => search.name !== null;
 
@@ -46,25 +45,17 @@ export function withSearch(searches: readonly SavedSearch[], { q, name }: SavedS
   ];
 }
 
-/** Returns null if storage is unavailable or unreadable. */
-function loadSearches(): readonly SavedSearch[] | null {
-  try {
-    const storedSearches: unknown = JSON.parse(localStorage.getItem(storageKey) ?? '[]');
-    return Array.isArray(storedSearches)
-      ? (storedSearches as readonly SavedSearch[]).filter(({ q }) => typeof q === 'string')
-      : [];
-  } catch {
-    return null;
-  }
+const parseSearches = (stored: unknown): readonly SavedSearch[] =>
+  Array.isArray(stored) ? (stored as readonly SavedSearch[]).filter((search) => typeof search?.q === 'string') : [];
+
+function loadSearches(): readonly SavedSearch[] {
+  // 1.2.0 stored the recent searches of all identities among the named ones.
+  return [...parseSearches(namedSlot.read()).filter(isNamed), ...parseSearches(recentSlot.read())];
 }
 
 /** Starts from the stored searches, because another tab may have changed them. */
 function updateSearches(update: (searches: readonly SavedSearch[]) => readonly SavedSearch[]): void {
-  const searches = update(loadSearches() ?? savedSearches.peek());
-  savedSearches.value = searches;
-  try {
-    localStorage.setItem(storageKey, JSON.stringify(searches));
-  } catch {
-    // Storage is unavailable, so the searches last only until the page is reloaded.
-  }
+  const searches = update(loadSearches());
+  namedSlot.write(searches.filter(isNamed));
+  recentSlot.write(searches.filter((search) => !isNamed(search)));
 }

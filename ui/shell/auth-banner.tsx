@@ -1,31 +1,31 @@
-/** Prompts for a token, or offers sign-in where available, after the node has rejected a request. */
+/** Prompts for a token, or offers sign-in where available. */
 import { useRef, useState } from 'preact/hooks';
-import { getAuthToken } from '../api.ts';
-import { clusterError } from '../cluster-status.ts';
-import { currentUser, getSignInLink, wasSignedIn } from '../session.ts';
-import { clearStoredToken, saveToken, authError } from '../token.ts';
+import { type ApiError, getAuthToken } from '../api.ts';
+import { hasEntryOwner } from '../router.ts';
+import { access, getSignInLink, signInStatus, signInWithToken } from '../session.ts';
+import { clearStoredToken } from '../storage.ts';
+import { authError, isTokenPromptOpen } from '../token.ts';
 
 export function AuthBanner() {
   const input = useRef<HTMLInputElement>(null);
   const [isTokenInputVisible, setIsTokenInputVisible] = useState(false);
+  const [inputProblem, setInputProblem] = useState<string | null>(null);
   const error = authError.value;
-  if (error === null) return null;
   const submit = (event: Event): void => {
     event.preventDefault();
     const token = input.current?.value.trim() ?? '';
-    if (token !== '') saveToken(token);
+    if (token === '') return;
+    const problem = findTokenProblem(token);
+    if (problem !== null) setInputProblem(problem);
+    else if (!signInWithToken(token)) setInputProblem('The token cannot be kept. Allow this site to store data.');
   };
   const signInLink = getSignInLink();
-  const isForbidden = error.code === 'forbidden';
-  // Any user with the `read` role can fetch the cluster status.
-  const hasNoAccess = isForbidden && clusterError.value?.code === 'forbidden';
-  const prompt = getPrompt(isForbidden, hasNoAccess, signInLink !== null);
+  const message = error === null ? 'Enter a token to sign in.' : describeError(error);
+  const prompt = error === null ? null : getPrompt(error, signInLink !== null);
   return (
     <form class="banner" aria-label="Authentication" onSubmit={submit}>
-      <span role="alert">
-        {prompt ?? `${isForbidden ? 'Access denied' : 'Authentication failed'}: ${error.message}.`}
-      </span>
-      {signInLink === null || isForbidden ? null : (
+      <span role="alert">{inputProblem ?? prompt ?? message}</span>
+      {signInLink === null || error?.code === 'forbidden' ? null : (
         // Clear the tab's token, which would take precedence over the session.
         <a class="button primary" href={signInLink} onClick={clearStoredToken}>
           Sign in
@@ -37,6 +37,7 @@ export function AuthBanner() {
             ref={input}
             type="password"
             aria-label="Token"
+            aria-invalid={inputProblem !== null}
             placeholder="Token"
             autocomplete="off"
             spellcheck={false}
@@ -50,31 +51,47 @@ export function AuthBanner() {
           Use a token
         </button>
       )}
-      {isForbidden && !hasNoAccess ? (
-        <button type="button" class="bare" onClick={() => (authError.value = null)}>
+      {access.value.kind === 'denied' ? null : (
+        <button type="button" class="bare" onClick={dismiss}>
           Dismiss
         </button>
-      ) : null}
+      )}
       {prompt === null ? null : (
         <details>
           <summary>Details</summary>
-          {error.message}
+          {error?.message}
         </details>
       )}
     </form>
   );
 }
 
+function dismiss(): void {
+  authError.value = null;
+  isTokenPromptOpen.value = false;
+}
+
+/** Returns why the text cannot be a bearer token (RFC 6750), or null if it can. `fetch` throws on some such texts. */
+export function findTokenProblem(text: string): string | null {
+  const character = /[^\w.~+/=-]/u.exec(text)?.[0];
+  if (character === undefined) return null;
+  const description = /[\s\p{C}]/u.test(character) ? 'spaces or invisible characters' : `the character ${character}`;
+  return `Invalid token: it cannot contain ${description}. Paste only the token itself.`;
+}
+
+const describeError = ({ code, message }: ApiError): string =>
+  `${code === 'forbidden' ? 'Access denied' : 'Authentication failed'}: ${message}.`;
+
 /**
  * Returns the text that replaces the node's message, or null to show that message. Messages about missing credentials
  * or roles are written for API clients and administrators, and do not help someone in a browser.
  */
-function getPrompt(isForbidden: boolean, hasNoAccess: boolean, canSignIn: boolean): string | null {
+function getPrompt({ code }: ApiError, canSignIn: boolean): string | null {
   if (getAuthToken() !== null) return null;
-  if (isForbidden)
-    return hasNoAccess && currentUser.value !== null
+  if (code === 'forbidden')
+    return access.value.kind === 'denied' && signInStatus.value?.person != null
       ? 'Your account has no access to this cluster. Ask your administrator for access.'
       : null;
-  if (canSignIn) return wasSignedIn.value ? 'Your session has ended.' : 'Sign in to view this cluster.';
-  return 'This cluster requires a token. It is kept until you close this tab.';
+  if (canSignIn) return hasEntryOwner() ? 'Your session has ended.' : 'Sign in to view this cluster.';
+  return 'This cluster requires a token. It is kept until you sign out or close this tab.';
 }

@@ -10,25 +10,26 @@ import { triggerAction, useShortcuts } from '../shortcuts.ts';
 import { matchPath } from '../match-path.ts';
 import { type UiRoute, uiRoutes } from '../routes.ts';
 import { updateSettings, settings } from '../settings.ts';
-import { clearStoredToken, authError, tokenVersion } from '../token.ts';
+import { findUnavailableTenant } from '../tenant.ts';
+import { authError, isTokenPromptOpen } from '../token.ts';
 import { buildRouteLink, rememberPeriod } from './carried-period.ts';
 import { copyToClipboard, toastMessage } from './clipboard.ts';
 import { HelpDialog, isHelpOpen } from './help.tsx';
 import { isLogUrlTemplate, logPlaceholders } from '../../src/common/log-link.ts';
 import { clusterStatus, clusterError } from '../cluster-status.ts';
-import { currentUser, getSignInLink, signOut } from '../session.ts';
+import { access, getClient, getSignInLink, hasCredentials } from '../session.ts';
 import { lazy } from '../shared/lazy.tsx';
-import { EmptyState } from '../shared/layout.tsx';
-import { Menu, MenuItem } from '../shared/menu.tsx';
+import { EmptyState, PageHeader } from '../shared/layout.tsx';
 import { Navigation } from './navigation.tsx';
 import { summarizeStatus } from './status-summary.ts';
-import { findUnavailableTenant, TenantSwitcher, UnavailableTenant } from './tenant-switcher.tsx';
+import { TenantSwitcher, UnavailableTenant } from './tenant-switcher.tsx';
 import { TimeZoneBanner } from './time-zone-banner.tsx';
 import { toggleUtc } from '../time-zone.ts';
 import { teamSettings } from '../team-settings.ts';
 import { GapsLink, ManualLink } from '../shared/manual-link.tsx';
 
 const AuthBanner = lazy(async () => (await import('./auth-banner.tsx')).AuthBanner);
+const UserMenu = lazy(async () => (await import('./user-menu.tsx')).UserMenu);
 
 const getNavRoutes = (): UiRoute[] =>
   uiRoutes.filter(({ navLabel, isVisible }) => navLabel !== undefined && isVisible?.value !== false);
@@ -36,6 +37,7 @@ const getNavRoutes = (): UiRoute[] =>
 export function Shell() {
   const { path } = currentLocation.value;
   const match = matchRoute(path);
+  const isLocked = access.value.kind === 'denied';
   if (match !== null) rememberPeriod(match.route, currentLocation.value);
   const navRoutes = getNavRoutes();
   const title = match?.route.title ?? 'Page not found';
@@ -70,10 +72,10 @@ export function Shell() {
           routes={navRoutes}
           isCurrent={(route) => match?.route === route || path.startsWith(`${route.path}/`)}
         />
-        <SearchBox />
+        {isLocked || unavailableTenant !== null ? <span class="spacer" /> : <SearchBox />}
         <TenantSwitcher />
         <ClusterStatusPill />
-        <UserMenu />
+        {getClient() !== null || hasCredentials() ? <UserMenu /> : null}
         <ManualLink page="index" class="button ghost docs-link">
           Docs
         </ManualLink>
@@ -102,9 +104,13 @@ export function Shell() {
       <StaleReadBanner />
       <GoneCellsBanner />
       <TimeZoneBanner />
-      {authError.value === null ? null : <AuthBanner />}
+      {authError.value !== null || isTokenPromptOpen.value ? <AuthBanner /> : null}
       <main id="view" tabIndex={-1}>
-        {unavailableTenant !== null ? (
+        {isLocked ? (
+          <div class="page">
+            <PageHeader title="Access required" />
+          </div>
+        ) : unavailableTenant !== null ? (
           <UnavailableTenant tenant={unavailableTenant} />
         ) : View === undefined ? (
           <EmptyState title="Page not found">
@@ -115,7 +121,7 @@ export function Shell() {
           </EmptyState>
         ) : (
           <View
-            key={`${path} ${currentLocation.value.parameters['name']} ${isStaleReadEnabled()} ${tokenVersion.value}`}
+            key={`${path} ${currentLocation.value.parameters['name']} ${isStaleReadEnabled()}`}
             path={match?.parameters ?? {}}
           />
         )}
@@ -161,16 +167,13 @@ function LogUrlSetting() {
 
 /** The cluster status in the corner of every page. */
 function ClusterStatusPill() {
-  const { severity, text } = summarizeStatus(
-    clusterStatus.value,
-    clusterError.value?.code ?? null,
-    getSignInLink() !== null,
-  );
+  const error = access.value.kind === 'denied' ? access.value.error : clusterError.value;
+  const { severity, text } = summarizeStatus(clusterStatus.value, error?.code ?? null, getSignInLink() !== null);
   return (
     <a
       class={`pill ${severity}`}
       href="/ui/cluster"
-      title={clusterError.value?.message ?? 'Cluster status, as reported by this node'}
+      title={error?.message ?? 'Cluster status, as reported by this node'}
     >
       <i />
       <span>{text}</span>
@@ -221,33 +224,5 @@ function StaleReadBanner() {
       {cells === '' ? quorumNote : `Results may be incomplete, because these cells did not respond: ${cells}.`}{' '}
       <button onClick={disableStaleReads}>Use consistent reads</button>
     </p>
-  );
-}
-
-/** Shows the signed-in user and their roles, or a sign-in link. */
-function UserMenu() {
-  if (currentUser.value === null) {
-    const link = getSignInLink();
-    // After an authentication error, the banner below the bar has the link.
-    if (link === null || authError.value !== null) return null;
-    return (
-      <a class="who button" href={link} onClick={clearStoredToken}>
-        Sign in
-      </a>
-    );
-  }
-  const { name, roles } = currentUser.value;
-  return (
-    <div class="who" title={name}>
-      <Menu label={name}>
-        <p>
-          {name}
-          <br />
-          <span class="quiet">{roles.length === 0 ? 'No roles' : `Roles: ${roles.join(', ')}`}</span>
-        </p>
-        <hr />
-        <MenuItem onSelect={() => void signOut()}>Sign out</MenuItem>
-      </Menu>
-    </div>
   );
 }

@@ -7,10 +7,9 @@ import {
   invalidTenantNameMessage,
   isTenantName,
 } from '../../src/common/tenants.ts';
-import { getTenant } from '../api.ts';
 import { EmptyState } from '../shared/layout.tsx';
 import { Menu, MenuItem } from '../shared/menu.tsx';
-import { switchTenant, tenantList } from '../tenant.ts';
+import { getLinkedTenant, switchTenant, tenantList } from '../tenant.ts';
 
 /** The menu shows a filter box when it lists more tenants than this. */
 const maxUnfilteredTenants = 10;
@@ -22,7 +21,7 @@ export function TenantSwitcher() {
   if (!canSelectAny && tenants.length < 2) return null;
   // Without a selection, a user with several tenants reads all of them.
   const canReadAll = selected.length > 1 || selected[0] === anyTenant;
-  const currentTenant = getTenant() ?? (canReadAll ? null : formatTenantHeader(selected));
+  const currentTenant = getLinkedTenant() ?? (canReadAll ? null : formatTenantHeader(selected));
   const typedName = typedText.trim();
   const names = [...new Set(canSelectAny ? [defaultTenant, ...tenants, currentTenant ?? defaultTenant] : tenants)];
   const matches = names.filter((name) => name.toLowerCase().includes(typedName.toLowerCase()));
@@ -64,14 +63,6 @@ export function TenantSwitcher() {
       </Menu>
     </div>
   );
-}
-
-/** Returns the tenant in the URL if the user may not select it, and otherwise null. */
-export function findUnavailableTenant(): string | null {
-  const [tenant, list] = [getTenant(), tenantList.value];
-  if (tenant === null || list === null) return null;
-  const isAvailable = (name: string): boolean => (list.canSelectAny ? isTenantName(name) : list.tenants.includes(name));
-  return tenant.split('|').every(isAvailable) ? null : tenant;
 }
 
 /** Replaces the view, whose requests would all be rejected. */

@@ -21,12 +21,11 @@ export class TraceReader implements SpanDataSource {
 
   constructor(traceId: string, { onTrace, onError }: TraceListener) {
     const path = buildRequestPath(`/api/v1/traces/${encodeURIComponent(traceId)}`);
-    const token = getAuthToken();
     this.#worker.addEventListener('message', ({ data }: MessageEvent<WorkerResponse>) => {
       if (data.kind === 'trace') onTrace({ ...data, source: toTraceSource(data.source) });
       else if (data.kind === 'failed') {
         const error = new ApiError(data.code, data.message);
-        reportApiError(error, token);
+        reportApiError(error);
         onError(error);
       } else {
         this.#pendingRequests.get(data.requestId)?.(data.result);
@@ -34,7 +33,12 @@ export class TraceReader implements SpanDataSource {
       }
     });
     this.#worker.addEventListener('error', (event) => onError(new ApiError('unknown', event.message)));
-    this.#worker.postMessage({ kind: 'open', path, token, tenant: getTenant() } satisfies WorkerRequest);
+    this.#worker.postMessage({
+      kind: 'open',
+      path,
+      token: getAuthToken(),
+      tenant: getTenant(),
+    } satisfies WorkerRequest);
   }
 
   getDetails(span: number): Promise<SpanDetails> {

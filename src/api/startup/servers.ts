@@ -40,6 +40,7 @@ export function createServerOptions(config: ServerConfig, { auth, random, ...dep
     signInRoutes: auth.signInRoutes,
     limits: config.limits,
     corsOrigins: config.corsOrigins,
+    hasAuthFile: auth.authorizer !== null,
     hostRules: { isEnforced: auth.authorizer === null && isLoopback(config.http.host), names: config.hostNames },
     maxConnections: Math.floor((getOpenFileLimit() * fixedLimits.connectionsPercentMax) / 100),
     getMaxConnectionAgeMs: () => addJitter(config.maxConnectionAgeMs, random),

@@ -87,7 +87,10 @@ describe('GET /api/v1/tenants', () => {
     onTestFinished(() => gateway?.stop());
     const url = `${(gateway ?? node).url}/api/v1/tenants`;
     for (const [client, header, expected] of cases)
-      expect(await getJson(url, {}, asClient(client, header)), client).toEqual(expected);
+      expect(await getJson(url, {}, asClient(client, header)), client).toEqual({
+        ...expected,
+        client: { id: expect.stringMatching(/^[\da-f]{32}$/), name: client, isAnonymous: false },
+      });
     expect((await fetch(url, { headers: asClient('shop', 'staging') })).status).toBe(403);
   });
 
@@ -106,7 +109,11 @@ describe('GET /api/v1/tenants', () => {
     const request = { headers, rawHeaders: [], socket: undefined };
     expect(() => authorizer.authorize(request, 'read')).toThrow('different services');
     const principal = await authorizer.authorize({ ...request, readsNoSpans: true }, 'read');
-    expect(describeTenants(principal)).toEqual({ tenants: ['prod', 'staging'], canSelectAny: false, selected: [] });
+    expect(describeTenants(principal, false)).toEqual({
+      tenants: ['prod', 'staging'],
+      canSelectAny: false,
+      selected: [],
+    });
   });
 });
 

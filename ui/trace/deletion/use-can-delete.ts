@@ -1,7 +1,6 @@
 /** Determines whether the user may delete traces. */
 import { ApiError, getJson } from '../../api.ts';
 import { useRequest } from '../../shared/use-request.ts';
-import { tokenVersion } from '../../token.ts';
 
 type Permission = 'allowed' | 'denied' | 'unknown';
 
@@ -10,7 +9,7 @@ const denialCodes = ['forbidden', 'unauthenticated'];
 
 /** Returns false until the node has responded. Retries after a temporary error. */
 export function useCanDelete(): boolean {
-  const { value } = useRequest(`${tokenVersion.value}`, fetchPermission, {
+  const { value } = useRequest('', fetchPermission, {
     isIncomplete: (permission) => permission === 'unknown',
   });
   return value === 'allowed';

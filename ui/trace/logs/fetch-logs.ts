@@ -14,6 +14,7 @@ export async function fetchLogs(url: string, pageOrigin: string): Promise<LogRes
   try {
     const response = await fetch(url, {
       headers: { accept: 'application/json' },
+      cache: 'no-store',
       signal: AbortSignal.timeout(timeoutMs),
     });
     if (!response.ok) return { reason: `${host} returned HTTP ${response.status}.` };

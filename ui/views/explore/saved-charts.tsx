@@ -1,36 +1,23 @@
 /** The menu of saved charts: the user's own, which are in local storage, and those of the team. */
-import { signal } from '@preact/signals';
 import type { TeamChart } from '../../../src/common/api-types.ts';
-import { proxyPath } from '../../proxy-path.ts';
 import { currentLocation, formatUrl, navigate, withParameters } from '../../router.ts';
 import { Menu } from '../../shared/menu.tsx';
 import { consumeFormInput, SavedItem } from '../../shared/saved-item.tsx';
+import { createStorageSlot } from '../../storage.ts';
 import { teamSettings } from '../../team-settings.ts';
 
-/** Includes the proxy path, because clusters behind one proxy share the browser's storage. */
-const storageKey = `quorate-charts${proxyPath}`;
+const chartSlot = createStorageSlot<unknown>('charts', 'user');
 
-const savedCharts = signal(loadCharts() ?? []);
-
-/** Returns null if storage is unavailable or unreadable. */
-function loadCharts(): readonly TeamChart[] | null {
-  try {
-    const charts = JSON.parse(localStorage.getItem(storageKey) ?? '[]') as readonly TeamChart[];
-    return charts.filter(({ name, parameters }) => typeof name === 'string' && typeof parameters === 'string');
-  } catch {
-    return null;
-  }
+function loadCharts(): readonly TeamChart[] {
+  const stored = chartSlot.read();
+  const charts = Array.isArray(stored) ? (stored as readonly TeamChart[]) : [];
+  return charts.filter((chart) => typeof chart?.name === 'string' && typeof chart.parameters === 'string');
 }
 
-/** Removes the chart if `parameters` is null. Starts from the stored charts, because another tab may have changed them. */
+/** Removes the chart if `parameters` is null. */
 function setChart(name: string, parameters: string | null): void {
-  const others = (loadCharts() ?? savedCharts.peek()).filter((chart) => chart.name !== name);
-  savedCharts.value = parameters === null ? others : [{ name, parameters }, ...others];
-  try {
-    localStorage.setItem(storageKey, JSON.stringify(savedCharts.peek()));
-  } catch {
-    // Storage is unavailable, so the charts last only until the page is reloaded.
-  }
+  const others = loadCharts().filter((chart) => chart.name !== name);
+  chartSlot.write(parameters === null ? others : [{ name, parameters }, ...others]);
 }
 
 function saveCurrentChart(name: string): void {
@@ -53,7 +40,7 @@ export function SavedChartsMenu() {
       {teamSettings.value?.charts?.map((chart, index) => (
         <SavedItem key={index} name={chart.name} onOpen={() => openChart(chart)} />
       ))}
-      {savedCharts.value.map((chart) => (
+      {loadCharts().map((chart) => (
         <SavedItem
           key={chart.name}
           name={chart.name}

@@ -11,7 +11,6 @@ import { formatGapFields, parseGapFields } from '../../../src/common/gap-encodin
 import { isPermanentGap } from '../../../src/common/gaps.ts';
 import type { ProgressReport } from '../../../src/common/query-progress.ts';
 import { recordSuccessfulSearch } from '../../search-box/saved-searches.ts';
-import { tokenVersion } from '../../token.ts';
 import { getChartPeriod, getListPeriod, ensureSpanCondition } from './search-period.ts';
 import type { TraceOverview, RankedTrace } from '../../../src/common/api-types.ts';
 import { getRootDurationNs } from './trace-duration.ts';
@@ -94,8 +93,8 @@ let lastPage: PageRequest = { cursor: null, isLong: false };
 /** The result of `getRequestContext` when the current search started. */
 let searchContext = '';
 
-/** Identifies what the results depend on besides the criteria: the token and the consistency level. */
-const getRequestContext = (): string => `${tokenVersion.peek()} ${buildRequestPath('')}`;
+/** Identifies what the results depend on besides the criteria: the consistency level. */
+const getRequestContext = (): string => buildRequestPath('');
 
 /** Discards the results, so that they are not shown even if the next request fails. */
 export function clearSearch(): void {
