@@ -41,6 +41,8 @@ function startBackgroundRequests(): void {
   );
 }
 
+// Browsers resolve the icon's relative URL again whenever the router changes the page's, so make it absolute.
+for (const link of document.querySelectorAll<HTMLLinkElement>('link[rel="icon"]')) link.setAttribute('href', link.href);
 persistSettings();
 watchTheme();
 void startSession().then((isOpen) => isOpen && startPage());

@@ -1,11 +1,11 @@
 /** Tests the web UI of a node started with --oidc, against a real identity provider. */
-import { mkdirSync, rmSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import type { Page } from 'playwright-core';
 import { expect, onTestFinished, test } from 'vitest';
 import { allocatePort } from '../../src/cli/dev/local-ports.ts';
 import { encodeSampleExport, type SampleSpans, createSampleShop } from '../../src/cli/dev/sample/sample-traces.ts';
 import { TestNode } from '../api/test-node.ts';
-import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
+import { dumpPageState, findAccessibilityViolations, openSiblingTab, TestBrowser } from '../support/browser.ts';
 import { IdentityProvider } from '../support/identity-provider.ts';
 import { createTokenEntry, deriveTestToken, writeAuthFile } from '../support/secrets.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
@@ -54,9 +54,9 @@ test('signs in, searches, restores the view after the session expires, reports r
   await traceRow.waitFor();
   expect(withoutTimeZone(new URL(page.url()).search)).toBe('?q=service:frontend');
   // Scripts on the page cannot read the session cookie.
-  expect(await page.evaluate('document.cookie + JSON.stringify({ ...localStorage, ...sessionStorage })')).not.toContain(
-    'session',
-  );
+  const cookie = (await page.context().cookies()).find(({ name }) => name === 'quorate-session');
+  expect(cookie).toMatchObject({ httpOnly: true });
+  expect(await dumpPageState(page)).not.toContain(cookie?.value);
   await page.getByText('ada@example.com').first().click();
   expect(await findAccessibilityViolations(page)).toEqual([]);
   await saveScreenshots(page, 'user-menu');
@@ -64,10 +64,12 @@ test('signs in, searches, restores the view after the session expires, reports r
   // Expire the session while the page is open.
   await page.context().clearCookies({ name: 'quorate-session' });
   await page.getByText('Your session has ended.').waitFor();
+  expect(await dumpPageState(page)).not.toContain('checkout');
   await logIn();
   await traceRow.waitFor();
   expect(withoutTimeZone(new URL(page.url()).search)).toBe('?q=service:frontend');
 
+  const grantedAccess = readFileSync(files.auth);
   // Revoke the user's access while the page is open. The page must not report an outage.
   writeAuthFile(files.auth, {
     tokens: [createTokenEntry('shop', ['write'])],
@@ -76,16 +78,27 @@ test('signs in, searches, restores the view after the session expires, reports r
   await page.getByRole('link', { name: 'No access' }).waitFor();
   await page.getByText('Ask your administrator for access.').waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
+  expect(await dumpPageState(page)).not.toContain('checkout');
   await saveScreenshots(page, 'revoked');
 
+  // Sign out with data in two tabs, and a recent search.
+  writeFileSync(files.auth, grantedAccess);
+  await traceRow.waitFor();
+  await page.getByRole('combobox').first().fill('service:checkout');
+  await page.keyboard.press('Enter');
+  await expect.poll(() => page.evaluate('JSON.stringify({ ...localStorage })')).toContain('service:checkout');
+  const otherTab = await openSiblingTab(page, `${url}/ui/`);
+  await otherTab.getByText('POST /checkout').first().waitFor();
   await page.getByText('ada@example.com').first().click();
   await page.getByRole('button', { name: 'Sign out' }).click();
   // Log out of the provider too, or it would admit the next user of this browser.
   await page.getByRole('button', { name: 'Log out' }).click();
   await page.getByText('You are logged out').waitFor();
   await page.goto(`${url}/ui/?q=service:frontend`);
-  await page.getByText('Sign in to view this cluster.').waitFor();
-  expect(await traceRow.count()).toBe(0);
+  for (const tab of [page, otherTab]) {
+    await tab.getByRole('link', { name: 'Sign in', exact: true }).waitFor();
+    expect(await dumpPageState(tab)).not.toMatch(/checkout|ada@/);
+  }
   await page.getByRole('link', { name: 'Sign in' }).click();
   await page.getByLabel('User').waitFor();
 });

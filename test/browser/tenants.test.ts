@@ -1,11 +1,11 @@
-/** Tests the tenant switcher, and the tenant and writer in the span details. */
+/** Tests the tenant switcher, the end of a tenant's session, and the tenant and writer in the span details. */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { tenantHeader } from '../../src/common/tenants.ts';
 import { TestNode } from '../api/test-node.ts';
-import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
+import { dumpPageState, findAccessibilityViolations, openSiblingTab, TestBrowser } from '../support/browser.ts';
 import { createTestDirectory } from '../support/fixtures.ts';
 import { deriveTraceId, sendSpans, toNs } from '../support/json-spans.ts';
 import { createTokenEntry, deriveTestToken, writeAuthFile } from '../support/secrets.ts';
@@ -14,19 +14,21 @@ import { tearDown, withoutTimeZone } from './fixtures.ts';
 
 const directory = createTestDirectory('ui-tenants', afterAll);
 const traceId = deriveTraceId('order');
-let node: TestNode;
-let browser: TestBrowser;
-
-beforeAll(async () => {
+const authPath = join(directory, 'auth.json');
   const tokens = [
     createTokenEntry('collector', ['write'], { tenants: ['*'] }),
     createTokenEntry('legacy', ['read']),
     createTokenEntry('single', ['read'], { tenants: ['prod'] }),
+    createTokenEntry('contractor', ['read'], { tenants: ['staging'] }),
     createTokenEntry('team', ['read', 'admin'], { tenants: ['prod', 'staging'] }),
     createTokenEntry('ops', ['read'], { tenants: ['*'] }),
   ];
+let node: TestNode;
+let browser: TestBrowser;
+
+beforeAll(async () => {
   browser = await TestBrowser.start();
-  node = await TestNode.start({ auth: writeAuthFile(join(directory, 'auth.json'), { tokens }) });
+  node = await TestNode.start({ auth: writeAuthFile(authPath, { tokens }) });
   const startNs = toNs(Date.now() - 60_000);
   for (const tenant of ['default', 'prod', 'staging']) {
     const values = { 'quorate.writer': 'forged' };
@@ -38,12 +40,15 @@ afterAll(() => tearDown(browser, node));
 
 async function openAs(client: string, path: string): Promise<Page> {
   const page = await browser.open(node.url + path);
-  await page.getByLabel('Token').fill(deriveTestToken(client));
-  const tenantsResponse = page.waitForResponse((response) => response.url().endsWith('/tenants') && response.ok());
-  await page.keyboard.press('Enter');
-  await tenantsResponse;
+  await enterToken(page, client);
   return page;
 }
+async function enterToken(page: Page, client: string): Promise<void> {
+  await page.getByLabel('Token').fill(deriveTestToken(client));
+  await page.keyboard.press('Enter');
+  await getAccount(page).locator('summary', { hasText: client }).waitFor();
+}
+const getAccount = (page: Page) => page.getByRole('group', { name: 'Account' });
 const getSwitcher = (page: Page) => page.getByRole('group', { name: 'Tenant', exact: true });
 const getTraceRow = (page: Page, tenant: string) =>
   page.getByRole('listitem').filter({ hasText: `order in ${tenant}` });
@@ -136,6 +141,8 @@ test.each([
 ])('explains that %s cannot follow a link to the tenant %s', async (client, tenant, ownTenant) => {
   const page = await openAs(client, `/ui/?tenant=${tenant}`);
   await page.getByText('No access to this tenant').waitFor();
+  await page.getByRole('link', { name: '1 of 1 node up' }).waitFor();
+  expect(await page.getByText('X-Scope-OrgID').count()).toBe(0);
   await page.getByRole('button', { name: 'Continue without this tenant' }).click();
   await getTraceRow(page, ownTenant).waitFor();
   await page.close();
@@ -168,5 +175,64 @@ test('shows the tenant and writer apart from attributes, also in a saved trace',
     q: 'quorate.writer:collector',
     tenant: 'prod',
   });
+  await page.close();
+});
+
+/** Leaves data of the tenant in the list, the recent searches and two history entries. */
+async function searchAndOpenTrace(page: Page, tenant: string): Promise<void> {
+  await page.getByRole('combobox').first().fill(`service:${tenant}-shop`);
+  await page.keyboard.press('Enter');
+  await expect.poll(() => page.evaluate('JSON.stringify({ ...localStorage })')).toContain(`${tenant}-shop`);
+  await getTraceRow(page, tenant).getByRole('link').first().click();
+  await page.getByRole('treeitem', { name: `order in ${tenant}` }).waitFor();
+}
+
+test("shows nothing of a revoked token's tenant, neither on Back nor to the next reader", async () => {
+  const page = await openAs('contractor', '/ui/');
+  await searchAndOpenTrace(page, 'staging');
+  writeAuthFile(authPath, { tokens: tokens.filter(({ name }) => name !== 'contractor') });
+  await page.getByText('Authentication failed: unknown token').waitFor();
+  expect(await dumpPageState(page)).not.toMatch(/staging|qrt_/);
+  await page.goBack();
+  await page.waitForURL(/staging-shop/);
+  await page.getByLabel('Token').waitFor();
+  expect(await dumpPageState(page)).not.toContain('staging');
+
+  await enterToken(page, 'single');
+  await getTraceRow(page, 'prod').waitFor();
+  await page.getByRole('combobox').first().click();
+  await page.getByRole('option').first().waitFor();
+  expect(page.url() + (await dumpPageState(page))).not.toContain('staging');
+  await page.goForward();
+  await getTraceRow(page, 'prod').waitFor();
+  expect(new URL(page.url()).pathname).toBe('/ui/');
+  await page.close();
+});
+
+test('signs out of all tabs, including one that shows another page', async () => {
+  const page = await openAs('single', '/ui/');
+  await searchAndOpenTrace(page, 'prod');
+  // The icon's URL must not be relative, because it would lead elsewhere from the next page.
+  expect(await page.locator('link[rel="icon"]').getAttribute('href')).toContain(`${node.url}/ui/assets/`);
+  const openTab = await openSiblingTab(page, `${node.url}/ui/`);
+  await enterToken(openTab, 'single');
+  await getTraceRow(openTab, 'prod').waitFor();
+  const awayTab = await openSiblingTab(page, `${node.url}/ui/`);
+  await enterToken(awayTab, 'single');
+  await getTraceRow(awayTab, 'prod').waitFor();
+  // Playwright disables the back/forward cache, so the test sends the event that precedes it.
+  const enterCache = `dispatchEvent(new PageTransitionEvent('pagehide', { persisted: true })), document.body.innerText`;
+  expect(await awayTab.evaluate(enterCache)).toBe('');
+  await awayTab.goto(`${node.url}/ui/docs/`);
+
+  await getAccount(page).locator('summary').click();
+  expect(await findAccessibilityViolations(page)).toEqual([]);
+  await page.getByRole('button', { name: 'Sign out' }).click();
+  await page.getByLabel('Token').waitFor();
+  await awayTab.goBack();
+  for (const tab of [page, openTab, awayTab]) {
+    await tab.getByText('This cluster requires a token').waitFor();
+    expect(await dumpPageState(tab)).not.toMatch(/prod|single|qrt_/);
+  }
   await page.close();
 });

@@ -37,6 +37,9 @@ test('prompts for a token once per tab, sends it in a header, and prompts again 
     await page.keyboard.press('Enter');
   };
   await page.getByText('This cluster requires a token').waitFor();
+  await page.getByLabel('Token').fill(`“${deriveTestToken('old')}”`);
+  await page.keyboard.press('Enter');
+  await page.getByText('Invalid token').waitFor();
   await enterToken('unknown');
   await page.getByText('Unknown token').waitFor();
   await enterToken('old');

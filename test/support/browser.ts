@@ -34,6 +34,23 @@ export class TestBrowser {
   }
 }
 
+/** Opens a tab that shares the cookies and local storage of `page`, but not its session storage. */
+export async function openSiblingTab(page: Page, url: string): Promise<Page> {
+  const opened = page.context().waitForEvent('page');
+  await page.evaluate(`void open(${JSON.stringify(url)}, '_blank', 'noopener')`);
+  return opened;
+}
+
+/** Returns everything that the page shows, or that a script could read from it, as one text. */
+export const dumpPageState = (page: Page): Promise<string> =>
+  page.evaluate<string>(`JSON.stringify([
+    document.documentElement.outerHTML,
+    [...document.querySelectorAll('input')].map(({ value }) => value),
+    history.state,
+    { ...localStorage },
+    { ...sessionStorage },
+  ])`);
+
 interface Violation {
   readonly id: string;
   readonly help: string;
