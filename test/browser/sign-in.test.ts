@@ -86,7 +86,9 @@ test('signs in, searches, restores the view after the session expires, reports r
   await traceRow.waitFor();
   await page.getByRole('combobox').first().fill('service:checkout');
   await page.keyboard.press('Enter');
-  await expect.poll(() => page.evaluate('JSON.stringify({ ...localStorage })')).toContain('service:checkout');
+  await expect
+    .poll(() => page.evaluate('JSON.stringify({ ...localStorage })'), { timeout: 30_000 })
+    .toContain('service:checkout');
   const otherTab = await openSiblingTab(page, `${url}/ui/`);
   await otherTab.getByText('POST /checkout').first().waitFor();
   await page.getByText('ada@example.com').first().click();

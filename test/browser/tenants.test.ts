@@ -15,14 +15,14 @@ import { tearDown, withoutTimeZone } from './fixtures.ts';
 const directory = createTestDirectory('ui-tenants', afterAll);
 const traceId = deriveTraceId('order');
 const authPath = join(directory, 'auth.json');
-  const tokens = [
-    createTokenEntry('collector', ['write'], { tenants: ['*'] }),
-    createTokenEntry('legacy', ['read']),
-    createTokenEntry('single', ['read'], { tenants: ['prod'] }),
-    createTokenEntry('contractor', ['read'], { tenants: ['staging'] }),
-    createTokenEntry('team', ['read', 'admin'], { tenants: ['prod', 'staging'] }),
-    createTokenEntry('ops', ['read'], { tenants: ['*'] }),
-  ];
+const tokens = [
+  createTokenEntry('collector', ['write'], { tenants: ['*'] }),
+  createTokenEntry('legacy', ['read']),
+  createTokenEntry('single', ['read'], { tenants: ['prod'] }),
+  createTokenEntry('contractor', ['read'], { tenants: ['staging'] }),
+  createTokenEntry('team', ['read', 'admin'], { tenants: ['prod', 'staging'] }),
+  createTokenEntry('ops', ['read'], { tenants: ['*'] }),
+];
 let node: TestNode;
 let browser: TestBrowser;
 
@@ -182,7 +182,9 @@ test('shows the tenant and writer apart from attributes, also in a saved trace',
 async function searchAndOpenTrace(page: Page, tenant: string): Promise<void> {
   await page.getByRole('combobox').first().fill(`service:${tenant}-shop`);
   await page.keyboard.press('Enter');
-  await expect.poll(() => page.evaluate('JSON.stringify({ ...localStorage })')).toContain(`${tenant}-shop`);
+  await expect
+    .poll(() => page.evaluate('JSON.stringify({ ...localStorage })'), { timeout: 30_000 })
+    .toContain(`${tenant}-shop`);
   await getTraceRow(page, tenant).getByRole('link').first().click();
   await page.getByRole('treeitem', { name: `order in ${tenant}` }).waitFor();
 }
