@@ -1,10 +1,13 @@
 /** Tests request rates, error rates and durations, and the detection of outliers among them. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { parseQuery } from '../../../src/query/language/parse-query.ts';
+import { toNs } from '../../../ui/format.ts';
+import { currentLocation, parseLocation } from '../../../ui/router.ts';
 import { findFailingVersion } from '../../../ui/views/services/failing-version.ts';
 import {
   type CallRates,
   toRatesPerSecond,
+  formatCalls,
   formatRate,
   getCoveredMs,
   type SeriesSummary,
@@ -14,7 +17,7 @@ import {
   trimRates,
 } from '../../../ui/views/services/rates.ts';
 import { findMostFailing, findLargestSlowdown, hasHighestErrorRate } from '../../../ui/views/services/outliers.ts';
-import { buildCallQuery } from '../../../ui/views/services/call-query.ts';
+import { buildCallQuery, buildStepTracesLink } from '../../../ui/views/services/call-query.ts';
 import { findDeployments, getVersionLifetimes } from '../../../ui/views/services/versions.ts';
 
 const minuteMs = 60_000;
@@ -149,6 +152,13 @@ test.each([
 ])('formats %d calls per second as %s', (rate, text) => expect(formatRate(rate)).toBe(text));
 
 test.each([
+  [19, 5, '19'],
+  [20, 5, '5.00/s'],
+  [51_325, 0.0099, '51,325'],
+  [51_325, 0.01, '0.01/s'],
+])('formats %d calls at %d per second as %s', (count, rate, text) => expect(formatCalls(count, rate)).toBe(text));
+
+test.each([
   [1, 12, '8.3%'],
   [1, 100_000, '<0.1%'],
   [99_999, 100_000, '>99.9%'],
@@ -220,3 +230,33 @@ test.each(['cart', 'a b"c\\', '<img src=x onerror=alert(1)>', 'سلة', '', '/x/
     expect(parseQuery(buildCallQuery({ ...base, operation: null }))).toEqual(parseQuery(`service:${quoted}`));
   },
 );
+
+test.each([
+  [{ kind: 'client', to: 'bank' }, 'kind:client to:bank'],
+  [{ kind: 'client', to: '' }, 'kind:client -to:bank'],
+  [{ kind: 'unspecified', to: '' }, 'kind:unspecified'],
+])('the query for the operation %j selects no other row', (labels, conditions) => {
+  const operations = [
+    { name: 'GET', kind: 'client', to: 'bank' },
+    { name: 'PUT', kind: 'client', to: 'mail' },
+  ];
+  const query = buildCallQuery({ service: 'web', isCalled: true, operation: { name: 'GET', ...labels }, operations });
+  expect(query).toBe(`service:web operation:GET ${conditions}`);
+});
+
+test('a selection in a chart opens only incoming calls within the period', () => {
+  const fromMs = Date.UTC(2025, 0, 1);
+  const period = { from: toNs(fromMs + 10_000), to: toNs(fromMs + 70_000) };
+  const previousLocation = currentLocation.value;
+  onTestFinished(() => void (currentLocation.value = previousLocation));
+  currentLocation.value = { path: '/ui/services/web', parameters: period };
+  const link = buildStepTracesLink(
+    { service: 'web', isCalled: true, operation: null },
+    { fromMs, stepMs: minuteMs },
+    { from: 0, to: 2 },
+  );
+  expect(parseLocation(link).parameters).toEqual({
+    q: 'service:web (kind:server or kind:consumer or root)',
+    ...period,
+  });
+});

@@ -1,4 +1,4 @@
-/** A footnote on why the numbers are incomplete or inexact, if they are. */
+/** A footnote on which numbers are estimates, and why others are incomplete or inexact, if they are. */
 import { formatClock, formatCount } from '../../format.ts';
 import { settings } from '../../settings.ts';
 import type { TrimmedRates } from './rates.ts';
@@ -7,6 +7,7 @@ import { GapsLink } from '../../shared/manual-link.tsx';
 export function AccuracyNote({ rates }: { readonly rates: TrimmedRates }) {
   const { counted: accuracy, summarisedFrom, more: isTruncated, series } = rates;
   const notes = [
+    'Percentiles (~) are estimates, which can be up to 6.25% too high.',
     summarisedFrom === null
       ? null
       : `Older spans are still being counted, so the numbers before ${formatClock(summarisedFrom, settings.value.zone)} are incomplete.`,
@@ -16,7 +17,7 @@ export function AccuracyNote({ rates }: { readonly rates: TrimmedRates }) {
     rates.hasExpired === true ? 'Older spans in this time range have expired from the log.' : null,
     isTruncated === true ? 'Some rows are omitted, because their names are too long or too numerous.' : null,
   ].filter((note) => note !== null);
-  if (series.length === 0 || notes.length === 0) return null;
+  if (series.length === 0) return null;
   return (
     <p class="footnote">
       {notes.join(' ')}

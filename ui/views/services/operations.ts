@@ -10,6 +10,7 @@ import {
   seriesComparators,
   type SeriesSummary,
   summarizeSeries,
+  sumValues,
   type TrimmedRates,
   type RateSeries,
   mergeSeries,
@@ -36,7 +37,8 @@ export async function fetchServiceRates(
       name,
       partial.series.filter(({ kind = '' }) => isIncomingKind(kind)),
     );
-    onPartial?.(buildServiceRates(name, period, partial, incomingSeries));
+    // Averaged over the whole period, the rates are lower bounds.
+    onPartial?.(averageFrom(buildServiceRates(name, period, partial, incomingSeries), partial.fromMs));
   };
   const operationRates = await fetchRates(
     serviceRatesPath,
@@ -56,8 +58,19 @@ export async function fetchServiceRates(
     { ...stepParameters, service: name, by: 'service' },
     control,
   );
-  return buildServiceRates(name, period, operationRates, serviceRates.series[0]);
+  const result = buildServiceRates(name, period, operationRates, serviceRates.series[0]);
+  const isNarrowed = operationRates.parameters['from'] !== period.getParameters()['from'];
+  const isCalledFromStart = !isNarrowed && (serviceRates.series[0]?.calls[0] ?? 0) > 0;
+  if (!result.isCalled || isCalledFromStart) return result;
+  // The list of services and the map average over the time since the first call to any service.
+  const allRates = await fetchRates('/api/v1/services', period.getParameters(), control);
+  return averageFrom(result, trimRates(allRates, getServerTimeMs(), period).firstMs ?? result.rates.firstMs);
 }
+
+const averageFrom = (result: ServiceRates, firstMs: number | null): ServiceRates => ({
+  ...result,
+  rates: { ...result.rates, firstMs },
+});
 
 function buildServiceRates(
   name: string,
@@ -78,6 +91,16 @@ function buildServiceRates(
 }
 
 const isIncomingKind = (kind: string): boolean => kind === 'server' || kind === 'consumer';
+
+/** Spans that arrive between the two requests of `fetchServiceRates` cause smaller differences. */
+const minUnlistedFraction = 0.01;
+
+/** Counts the calls that are in the total but in no row under "Incoming calls", such as internal root spans. */
+export function countUnlistedCalls({ rates, overall, isCalled }: ServiceRates): number {
+  const total = sumValues(overall.calls);
+  const listed = sumValues(rates.series.flatMap(({ kind = '', calls }) => (isIncomingKind(kind) ? calls : [])));
+  return isCalled && total - listed >= minUnlistedFraction * total ? total - listed : 0;
+}
 
 const sections: readonly { readonly heading: string; readonly includesKind: (kind: string) => boolean }[] = [
   { heading: 'Incoming calls', includesKind: isIncomingKind },

@@ -17,7 +17,16 @@ import type { ChartMark } from '../../charts/time-ticks.ts';
 import { type AxisLabel, buildValueAxis } from '../../charts/value-axis.ts';
 import { formatClock, formatCount, formatDuration, pluralize } from '../../format.ts';
 import { settings } from '../../settings.ts';
-import { toRatesPerSecond, formatRate, type TrimmedRates, type RateSeries, formatPercent, sumValues } from './rates.ts';
+import {
+  toRatesPerSecond,
+  formatCalls,
+  formatQuantile,
+  isLowRate,
+  type TrimmedRates,
+  type RateSeries,
+  formatPercent,
+  sumValues,
+} from './rates.ts';
 import { type CallFilter, buildStepTracesLink } from './call-query.ts';
 
 export interface RateChartsProps {
@@ -75,7 +84,7 @@ export function RateCharts({ series, rates, marks, cursor, callFilter }: RateCha
     const callCount = sumValues(series.calls.slice(from, to));
     if (!isCounted(from)) return incompleteCaption;
     const elapsedMs = Math.min(to * stepMs, rates.durationMs) - from * stepMs;
-    return `${pluralize(callCount, 'call')}, ${formatRate((1_000 * callCount) / Math.max(1_000, elapsedMs))}/s`;
+    return describeCallCount(callCount, (1_000 * callCount) / Math.max(1_000, elapsedMs));
   };
   const sharedProps = {
     fromMs,
@@ -96,7 +105,7 @@ export function RateCharts({ series, rates, marks, cursor, callFilter }: RateCha
         axis={callAxis.labels}
         describe={(range) =>
           range === null
-            ? `${pluralize(sumValues(series.calls), 'call')}, peak ${formatRate(peakCallRate)}/s`
+            ? describeCallCount(sumValues(series.calls), peakCallRate, 'peak ')
             : `${describeRange(range)}: ${describeCalls(range)}`
         }
         draw={(area) => drawBars(area, callRates, callAxis.max, area.colors.bar)}
@@ -162,6 +171,11 @@ const sliceSeries = (
   fineDurations: fineDurations.slice(from, to),
 });
 
+/** Returns `120 calls, 2.00/s`, without the rate if it is low. */
+const describeCallCount = (callCount: number, perSecond: number, ratePrefix = ''): string =>
+  pluralize(callCount, 'call') +
+  (isLowRate(callCount, perSecond) ? '' : `, ${ratePrefix}${formatCalls(callCount, perSecond)}`);
+
 function describeErrors({ calls, errors }: RateSeries, isComplete: boolean): string {
   const errorCount = sumValues(errors);
   return errorCount === 0
@@ -178,5 +192,5 @@ function describeDurations({ fineDurations }: RateSeries, isComplete: boolean): 
     ? isComplete
       ? 'No calls'
       : incompleteCaption
-    : `p50 ${formatDuration(p50Ns)}, p95 ${formatDuration(p95Ns)}`;
+    : `p50 ${formatQuantile(p50Ns)}, p95 ${formatQuantile(p95Ns)}`;
 }

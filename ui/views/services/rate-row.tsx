@@ -4,13 +4,14 @@ import { useMemo } from 'preact/hooks';
 import { computeQuantileNs } from '../../../src/common/duration-histogram.ts';
 import { Sparkline } from '../../charts/sparkline.tsx';
 import { getServiceColor } from '../../colors.ts';
-import { pluralize, formatCount, formatDuration } from '../../format.ts';
+import { pluralize, formatCount } from '../../format.ts';
 import { ErrorRateCell } from './error-rate-link.tsx';
 import {
   formatOperationLabel,
   type SeriesOrder,
   toRatesPerSecond,
-  formatRate,
+  formatCalls,
+  formatQuantile,
   type SeriesSummary,
   type TrimmedRates,
 } from './rates.ts';
@@ -23,7 +24,7 @@ export function RateTableHead({ nameLabel, ...sortProps }: SortProps<SeriesOrder
     <thead>
       <tr>
         <SortHeader column="name" label={nameLabel} {...sortProps} />
-        <SortHeader column="calls" label="Calls/s" {...sortProps} />
+        <SortHeader column="calls" label="Calls" {...sortProps} />
         <th class="trend">Calls over time</th>
         <SortHeader column="errors" label="Error rate" {...sortProps} />
         <SortHeader column="median" label="p50" {...sortProps} />
@@ -71,7 +72,7 @@ function renderCells(summary: SeriesSummary, rates: TrimmedRates, failedHref: st
   return (
     <>
       <td class="number" title={pluralize(total, 'call')}>
-        {total === 0 ? <span class="quiet">0</span> : formatRate(summary.perSecond)}
+        {total === 0 ? <span class="quiet">0</span> : formatCalls(total, summary.perSecond)}
       </td>
       <td class="trend" style={getHatchStyle(rates, callRates.length)}>
         <Sparkline values={callRates} errors={toRatesPerSecond(summary.errors, rates)} />
@@ -82,8 +83,8 @@ function renderCells(summary: SeriesSummary, rates: TrimmedRates, failedHref: st
         href={failedHref}
         title={`${formatCount(failed)} of ${pluralize(total, 'call')} failed`}
       />
-      <td class="number median">{p50Ns === null ? null : formatDuration(p50Ns)}</td>
-      <td class="number p95">{p95Ns === null ? null : formatDuration(p95Ns)}</td>
+      <td class="number median">{p50Ns === null ? null : formatQuantile(p50Ns)}</td>
+      <td class="number p95">{p95Ns === null ? null : formatQuantile(p95Ns)}</td>
       <td class="trend" style={getHatchStyle(rates, callRates.length)}>
         <Sparkline
           values={summary.fineDurations.slice(0, callRates.length).map((step) => step && computeQuantileNs(step, 0.95))}

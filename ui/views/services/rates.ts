@@ -1,6 +1,6 @@
 /** Call counts, errors and durations of services and operations, from the node's statistics API (docs/http.md). */
 import { mergeDurations, computeQuantileNs } from '../../../src/common/duration-histogram.ts';
-import { pluralize, formatCount } from '../../format.ts';
+import { pluralize, formatCount, formatDuration } from '../../format.ts';
 import type { ViewPeriod } from '../../shared/period.ts';
 import type { ApiResponse } from '../../../src/api/v1/client-types.ts';
 
@@ -52,7 +52,10 @@ function mergeHistograms(durations: readonly (readonly number[])[]): number[] {
 export interface TrimmedRates extends CallRates {
   /** Time from `fromMs` to now, or to the end of the period if that is earlier. */
   readonly durationMs: number;
-  /** Start of the first step with calls, or of an absolute period if that is later. Null if there are no calls. */
+  /**
+   * The time from which rates are averaged: the start of the first step in which any service has calls, or of an
+   * absolute period if that is later. Null if there are no calls.
+   */
   readonly firstMs: number | null;
 }
 
@@ -172,9 +175,20 @@ export const formatFailures = (errorCount: number, callCount: number, noun = 'ca
     ? `${errorCount} of ${pluralize(callCount, noun)}`
     : `${formatPercent(errorCount, callCount)} of ${noun}s`;
 
-/** Returns `36.2 calls/s`, or `3 calls` if there are few calls or the rate would round to zero. */
+/** Whether a count is shown in place of a rate, because there are few calls or the rate would round to zero. */
+export const isLowRate = (callCount: number, perSecond: number): boolean =>
+  callCount < minCallsForRate || perSecond < 0.01;
+
+/** Returns `36.2 calls/s`, or `3 calls` if the rate is low. */
 export const formatTraffic = (callCount: number, perSecond: number, noun = 'call'): string =>
-  callCount < minCallsForRate || perSecond < 0.01 ? pluralize(callCount, noun) : `${formatRate(perSecond)} ${noun}s/s`;
+  isLowRate(callCount, perSecond) ? pluralize(callCount, noun) : `${formatRate(perSecond)} ${noun}s/s`;
+
+/** Formats a cell under the heading "Calls": `36.2/s`, or `3` if the rate is low. */
+export const formatCalls = (callCount: number, perSecond: number): string =>
+  isLowRate(callCount, perSecond) ? formatCount(callCount) : `${formatRate(perSecond)}/s`;
+
+/** Returns `~5.24 ms`. A percentile of a histogram is an estimate: the upper bound of a bucket. */
+export const formatQuantile = (ns: number): string => `~${formatDuration(ns)}`;
 
 /** Returns `0.02`, `1.40`, `36.2` or `812`. */
 export function formatRate(rate: number): string {

@@ -9,7 +9,7 @@ import { replaceParameters, navigate, currentLocation, type ViewProps } from '..
 import { useSearchBox } from '../../search-box/search-box.tsx';
 import { formatQueryValue } from '../../search-box/query-syntax.ts';
 import { type ChartCursor, toStepRange } from '../../charts/time-chart.tsx';
-import { formatClock, formatDuration } from '../../format.ts';
+import { formatClock, formatDuration, pluralize } from '../../format.ts';
 import { useRowShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import {
@@ -30,6 +30,7 @@ import { fetchServiceMap, type ServiceMap } from '../map/service-map.ts';
 import { includesRecentHours, RecentChanges, reportedChanges } from '../traces/recent-changes.tsx';
 import { Neighbors } from './neighbors.tsx';
 import {
+  countUnlistedCalls,
   fetchServiceRates,
   type ServiceRates,
   toOperationParameters,
@@ -51,6 +52,7 @@ import {
   type RateSeries,
   type TrimmedRates,
   formatPercent,
+  formatQuantile,
   mergeSeries,
 } from './rates.ts';
 import { buildExceptionsLink, buildMapLink, buildServicesLink, buildServiceLink } from './service-link.ts';
@@ -114,7 +116,8 @@ export function ServiceView({ path }: ViewProps) {
   const displayedSeries: RateSeries = rows[selectedRow]?.summary ?? overall;
   const callFilter: CallFilter = {
     service: name,
-    operation: selectedRow === -1 ? null : toOperation(displayedSeries),
+    operation: selectedRow === -1 ? null : displayedSeries,
+    operations: rates?.series ?? [],
     isCalled,
   };
   const select = (row: number): void => {
@@ -155,7 +158,9 @@ export function ServiceView({ path }: ViewProps) {
       else if (parameters['op'] === undefined) navigate(buildServicesLink());
       else select(-1);
     },
-    ...(rates === null ? {} : { copyLink: () => copyPeriodLink(fromMs, fromMs + durationMs) }),
+    ...(rates === null
+      ? {}
+      : { copyLink: () => copyPeriodLink(Math.min(fromMs, rates.firstMs ?? fromMs), fromMs + durationMs) }),
   });
   const breadcrumb = <a href={buildServicesLink()}>Services</a>;
   const serviceName = <bdi>{name || '(unnamed service)'}</bdi>;
@@ -197,6 +202,7 @@ export function ServiceView({ path }: ViewProps) {
     reportedChanges.value.some(
       ({ service, attribute }) => service === name && attribute?.value === failingVersion?.version,
     );
+  const unlistedCallCount = value === null ? 0 : countUnlistedCalls(value);
   const formatMinute = (ms: number): string => formatClock(ms, zone);
   return (
     <div class="page">
@@ -274,10 +280,8 @@ export function ServiceView({ path }: ViewProps) {
                     key={`${summary.kind} ${formatOperationLabel(summary)}`}
                     summary={summary}
                     rates={rates}
-                    href={buildTracesLink(buildCallQuery({ ...callFilter, operation: toOperation(summary) }))}
-                    failedHref={buildTracesLink(
-                      buildCallQuery({ ...callFilter, operation: toOperation(summary), isFailed: true }),
-                    )}
+                    href={buildTracesLink(buildCallQuery({ ...callFilter, operation: summary }))}
+                    failedHref={buildTracesLink(buildCallQuery({ ...callFilter, operation: summary, isFailed: true }))}
                     isCurrent={row === selectedRow}
                     onSelect={(event) => {
                       if (event.ctrlKey || event.metaKey || event.shiftKey) return;
@@ -290,6 +294,12 @@ export function ServiceView({ path }: ViewProps) {
             </table>
             {rows.length === 0 ? <p class="quiet">No operation name contains “{searchText}”.</p> : null}
           </Card>
+          {unlistedCallCount === 0 ? null : (
+            <p class="footnote">
+              “All incoming calls” includes {pluralize(unlistedCallCount, 'call')} not listed under “Incoming calls”. A
+              root span counts as an incoming call, but is listed by its kind.
+            </p>
+          )}
           <AccuracyNote rates={rates} />
         </>
       )}
@@ -315,8 +325,6 @@ function FailingVersionNotice(props: FailingVersion & { readonly service: string
 const buildVersionErrorQuery = (service: string, version: string): string =>
   `service:${formatQueryValue(service)} version:${formatQueryValue(version)} error`;
 
-const toOperation = ({ name, kind = '', to = '' }: RateSeries): CallFilter['operation'] => ({ name, kind, to });
-
 function describeTraffic(
   { total, failed, perSecond }: SeriesSummary,
   rates: TrimmedRates,
@@ -337,5 +345,5 @@ function describeLatency({ total, p50Ns, p95Ns }: SeriesSummary): string {
   if (p50Ns === null || p95Ns === null) return '';
   return total === 1
     ? `It took ${formatDuration(p95Ns)}.`
-    : `Latency was ${formatDuration(p50Ns)} at p50 and ${formatDuration(p95Ns)} at p95.`;
+    : `Latency was ${formatQuantile(p50Ns)} at p50 and ${formatQuantile(p95Ns)} at p95.`;
 }

@@ -24,6 +24,7 @@ import {
   type CallRates,
   formatFailures,
   formatPercent,
+  formatQuantile,
   formatTraffic,
   getCoveredMs,
   isComplete,
@@ -204,8 +205,8 @@ function Findings({
         <>
           {' '}
           <ServiceName name={slowdown.name} /> slowed down: its p{100 * slowdown.quantile} latency was{' '}
-          {formatDuration(slowdown.recentNs)} in the final {describeRecentTime(slowdown.recentStepCount)}, up from{' '}
-          {formatDuration(slowdown.beforeNs)}.
+          {formatQuantile(slowdown.recentNs)} in the final {describeRecentTime(slowdown.recentStepCount)}, up from{' '}
+          {formatQuantile(slowdown.beforeNs)}.
         </>
       )}
     </p>
