@@ -2,11 +2,12 @@
  * End-to-end tests of the service list, the service page and the service map. ui/shortcuts.ts lists the keys that the
  * tests press.
  */
-import type { Page } from 'playwright-core';
+import type { Locator, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { type SampleCall, type SampleSpans, createSampleShop } from '../../src/cli/dev/sample/sample-traces.ts';
+import { type JsonSpan, sendSpans, toNs } from '../support/json-spans.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { spanKindCodes } from '../support/shop-model.ts';
 import { exportSpans } from './fixtures.ts';
@@ -212,17 +213,102 @@ test.each(['/ui/services', '/ui/map', '/ui/exceptions', '/ui/explore'])(
   },
 );
 
-test('presents exception counts as a lower bound if the node omitted some groups', async () => {
-  const page = await browser.open('about:blank');
-  await page.route('**/api/v1/aggregate?*', async (route) => {
-    const response = await route.fetch();
-    await route.fulfill({
-      response,
-      body: (await response.text()).replaceAll(/"groupCount":\d+/g, '"groupCount":2000'),
+describe('with known calls in a past hour', () => {
+  const minuteMs = 60_000;
+  const fromMs = Math.floor(Date.now() / minuteMs - 180) * minuteMs;
+  const period = `from=${toNs(fromMs)}&to=${toNs(fromMs + 60 * minuteMs)}`;
+  let node: TestNode;
+  let traceCount = 0;
+  /** Creates traces of one span each, which take 1.1 s. */
+  const createTraces = (count: number, minute: number, span: Partial<JsonSpan>): JsonSpan[] =>
+    Array.from({ length: count }, () => {
+      const id = String((traceCount += 1));
+      const startMs = fromMs + minute * minuteMs;
+      return {
+        trace: id,
+        id,
+        name: 'Work',
+        kind: spanKindCodes.server,
+        startNs: toNs(startMs),
+        endNs: toNs(startMs + 1_100),
+        ...span,
+      };
     });
+  const createFailures = (count: number, exception: Readonly<Record<string, string>>): JsonSpan[] => {
+    const attributes = Object.entries(exception).map(([key, stringValue]) => ({
+      key: `exception.${key}`,
+      value: { stringValue },
+    }));
+    return createTraces(count, 7, { service: 'reports', fields: { events: [{ name: 'exception', attributes }] } });
+  };
+  const outgoingCall = { service: 'checkout', name: 'GET', kind: spanKindCodes.client, parent: 'lost' };
+  const readCells = (page: Page, name: RegExp): Promise<string[]> =>
+    page.getByRole('row', { name }).locator('.number').allInnerTexts();
+  /** Returns the number of traces that a link opens. */
+  async function countLinkedTraces(link: Locator): Promise<number> {
+    const page = await browser.open(node.url + (await link.getAttribute('href')));
+    await page.getByText('End of results.').waitFor();
+    const count = await page
+      .getByRole('list', { name: /^Traces/ })
+      .getByRole('listitem')
+      .count();
+    await page.close();
+    return count;
+  }
+
+  beforeAll(async () => {
+    node = await startNodeWith();
+    await sendSpans(node.url, [
+      ...createTraces(3, 0, { service: 'cron' }),
+      ...createTraces(340, 40, { service: 'checkout' }),
+      ...createTraces(20, 40, { service: 'checkout', name: 'Sweep', kind: 1 }),
+      ...createTraces(4, 41, outgoingCall),
+      ...createTraces(6, 41, { ...outgoingCall, values: { 'server.address': 'bank' } }),
+      ...createFailures(30, { type: 'OperationalError', message: 'SELECT '.repeat(200) }),
+      ...createFailures(12, { type: 'TimeoutError', message: 'slow' }),
+      ...createFailures(5, { type: 'TimeoutError', message: 'slow '.repeat(300) }),
+      ...createFailures(7, { message: 'slow' }),
+      ...createFailures(2, { type: 'Generic'.repeat(200) }),
+    ]);
   });
-  await page.goto(`${populatedNode.url}/ui/exceptions`);
-  await page.getByRole('heading', { name: /^At least 5 spans/ }).waitFor();
+
+  test('a service has the same rate in the list and on its page, and its operations open their own traces', async () => {
+    const page = await browser.open(`${node.url}/ui/services?${period}`);
+    // 360 calls in an hour, although they began only after 40 minutes.
+    const expectedCells = ['0.10/s', '0%', '~1.10 s', '~1.10 s'];
+    await expect.poll(() => readCells(page, /^checkout/)).toEqual(expectedCells);
+    expect((await readCells(page, /^cron/))[0]).toBe('3');
+    await page.getByText('Percentiles (~) are estimates').waitFor();
+    await page.getByRole('link', { name: 'checkout', exact: true }).click();
+    await page.getByText('Handled 0.10 calls/s, with no errors. Latency was ~1.10 s at p50').waitFor();
+    expect(await readCells(page, /^All incoming calls/)).toEqual(expectedCells);
+    await page.getByText('includes 20 calls not listed').waitFor();
+    for (const [name, count] of [
+      [/^GET \d/, 4],
+      [/^GET → bank/, 6],
+    ] as const) {
+      expect((await readCells(page, name))[0]).toBe(String(count));
+      expect(await countLinkedTraces(page.getByRole('row', { name }).getByRole('link'))).toBe(count);
+    }
+  });
+
+  test('the exceptions add up to the headline, and each row opens the traces that it counts', async () => {
+    const page = await browser.open(`${node.url}/ui/exceptions?${period}`);
+    await page.getByRole('heading', { name: /^56 spans recorded an exception/ }).waitFor();
+    const rows = page.locator('tbody tr');
+    const links = rows.locator('.name > a');
+    expect(await links.allInnerTexts()).toEqual(['OperationalError', 'TimeoutError', '(no type)', '(others)']);
+    const counts = [30, 17, 7, 2];
+    expect(await rows.locator('.count').allInnerTexts()).toEqual(counts.map(String));
+    for (const [index, count] of counts.entries()) expect(await countLinkedTraces(links.nth(index))).toBe(count);
+    await rows.nth(1).getByText('slow and other messages').waitFor();
+    expect(await findAccessibilityViolations(page)).toEqual([]);
+
+    // Steps of one minute give the exact time, and longer ones an estimate.
+    expect(await rows.first().locator('.first').innerText()).not.toContain('~');
+    await page.getByRole('button', { name: '1d', exact: true }).click();
+    await rows.first().locator('.first', { hasText: /^~/ }).waitFor();
+  });
 });
 
 describe('edge cases', () => {

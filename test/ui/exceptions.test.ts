@@ -78,7 +78,7 @@ test('one request gives each row its most frequent message, and its first and la
   ]);
   expect(report.groups.map((row) => buildExceptionQuery(row))).toEqual([
     'service:payments exception.type=Timeout',
-    'service:payments exception.message=*',
+    'service:payments -exception.type=* exception.message=*',
     'service:search exception.type=Timeout',
   ]);
 });
@@ -101,6 +101,7 @@ test('a span with two exceptions counts once for each type, and neither gets the
       { total: 1, messages: [] },
     ],
     spanCount: 3,
+    repeatedCount: 1,
     isPartial: false,
     hasAllMessages: false,
   });
@@ -117,6 +118,47 @@ test.each([
 ])('the totals are exact if the node %s of too many messages', async (_, responses, messages) => {
   const report = await load({ ...responses, byType: toCounts(9, [[['shop', 'Timeout'], [9]]]) });
   expect(report).toMatchObject({ groups: [{ total: 9, messages }], isPartial: false, hasAllMessages: false });
+});
+
+test.each([
+  ['fewer spans than the total', 10, [[['shop', 'Timeout', 'slow'], [3]]], 7],
+  // One span has two messages, so the groups add up to the total although another span is in none.
+  [
+    'as many spans as the total',
+    4,
+    [
+      [['shop', 'Timeout', 'slow'], [3]],
+      [['shop', 'Timeout', 'again'], [1]],
+    ],
+    1,
+  ],
+] as const)(
+  'counts by type if long messages leave the groups with %s',
+  async (_, spanCount, messageRows, longCount) => {
+    const report = await load({
+      byMessage: toCounts(spanCount, messageRows, { others: { spans: longCount, query: null } }),
+      byType: toCounts(spanCount, [
+        [['shop', 'Timeout'], [3]],
+        [['shop', 'Sql'], [longCount]],
+      ]),
+    });
+    expect(report).toMatchObject({ others: null, repeatedCount: 0, isPartial: false, hasAllMessages: false });
+    expect(report.groups.find(({ type }) => type === 'Sql')).toMatchObject({
+      total: longCount,
+      messages: [],
+      hasUnlistedMessages: true,
+    });
+    expect(report.groups.find(({ type }) => type === 'Timeout')).toMatchObject({
+      total: 3,
+      hasUnlistedMessages: false,
+    });
+  },
+);
+
+test('counts the spans whose type is not listed', async () => {
+  const others = { spans: 5, query: '-exception.type=Timeout' };
+  const report = await load({ byType: toCounts(8, [[['shop', 'Timeout'], [3]]], { others, groupCount: 4 }) });
+  expect(report).toMatchObject({ groups: [{ total: 3 }], others, spanCount: 8, repeatedCount: 0, isPartial: false });
 });
 
 test('the counts are lower bounds if part of the period has expired', async () => {

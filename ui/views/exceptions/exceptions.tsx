@@ -85,11 +85,11 @@ export function ExceptionsView() {
         <Card title="Exceptions" isFlush actions={allServicesButton}>
           {value === null ? (
             <EmptyState title="Counting exceptions…" />
-          ) : value.groups.length === 0 ? (
+          ) : value.groups.length === 0 && value.others === null ? (
             <EmptyState title={value.isPartial ? 'The count is incomplete' : 'No exceptions found'}>
               Spans with an error status appear here only if they also record an exception event.
             </EmptyState>
-          ) : rows.length === 0 ? (
+          ) : rows.length === 0 && searchText !== '' ? (
             <EmptyState title={`No listed exception contains “${searchText}”`}>
               <button onClick={() => replaceParameters({ find: null })}>Clear filter</button>
             </EmptyState>
@@ -111,9 +111,11 @@ export function ExceptionsView() {
                     key={`${row.service} ${row.type}`}
                     row={row}
                     hasAllMessages={value.hasAllMessages}
+                    stepMs={value.stepMs}
                     isCurrent={index === selectedRow}
                   />
                 ))}
+                {value.others === null || searchText !== '' ? null : <OthersRow {...value.others} />}
               </tbody>
             </table>
           )}
@@ -121,6 +123,9 @@ export function ExceptionsView() {
       )}
       {value === null || request.isPartial || (value.groups.length === 0 && !value.isPartial) ? null : (
         <p class="footnote">
+          {value.repeatedCount <= 0
+            ? null
+            : `The rows add up to ${formatCount(value.spanCount + value.repeatedCount)}, because a span counts once for each type of its exceptions. `}
           Times are accurate to {formatDuration(value.stepMs * 1e6)}.
           {value.isPartial
             ? ' Not all exceptions could be counted: choose a shorter time range or a single service.'
@@ -137,13 +142,13 @@ export function ExceptionsView() {
 interface ExceptionRowProps {
   readonly row: ExceptionGroup;
   readonly hasAllMessages: boolean;
+  readonly stepMs: number;
   readonly isCurrent: boolean;
 }
 
-function ExceptionRow({ row, hasAllMessages, isCurrent }: ExceptionRowProps) {
-  const { service, type, messages, total, counts, firstMs, lastMs } = row;
+function ExceptionRow({ row, hasAllMessages, stepMs, isCurrent }: ExceptionRowProps) {
+  const { service, type, messages, hasUnlistedMessages, total, counts, firstMs, lastMs } = row;
   const [message, ...otherMessages] = messages;
-  const { zone } = settings.value;
   return (
     <tr aria-current={isCurrent || undefined}>
       <th scope="row" class="name">
@@ -151,7 +156,9 @@ function ExceptionRow({ row, hasAllMessages, isCurrent }: ExceptionRowProps) {
           <bdi title={type ?? ''}>{type ?? '(no type)'}</bdi>
         </a>
         <small>
-          {message === undefined ? null : message === null ? (
+          {message === undefined ? (
+            '(messages too long or too varied to list)'
+          ) : message === null ? (
             '(no message)'
           ) : message.length > maxLinkedMessageLength ? (
             <bdi title={message}>{message}</bdi>
@@ -160,9 +167,11 @@ function ExceptionRow({ row, hasAllMessages, isCurrent }: ExceptionRowProps) {
               <bdi title={message}>{message}</bdi>
             </a>
           )}
-          {otherMessages.length === 0
-            ? null
-            : ` and ${hasAllMessages ? '' : 'at least '}${pluralize(otherMessages.length, 'other message')}`}
+          {otherMessages.length > 0
+            ? ` and ${hasAllMessages ? '' : 'at least '}${pluralize(otherMessages.length, 'other message')}`
+            : hasUnlistedMessages && message !== undefined
+              ? ' and other messages'
+              : null}
         </small>
       </th>
       <td class="service" aria-label={service}>
@@ -175,9 +184,45 @@ function ExceptionRow({ row, hasAllMessages, isCurrent }: ExceptionRowProps) {
       <td class="trend">
         <Sparkline values={counts} />
       </td>
-      <td class="number first">{formatSeenTime(firstMs, zone)}</td>
-      <td class="number last">{formatSeenTime(Math.min(lastMs - 1, getServerTimeMs()), zone)}</td>
+      <SeenTimeCell class="first" fromMs={firstMs} toMs={firstMs + stepMs} />
+      <SeenTimeCell class="last" fromMs={lastMs - stepMs} toMs={lastMs} />
     </tr>
+  );
+}
+
+function OthersRow({ spans, query }: NonNullable<ExceptionReport['others']>) {
+  const label = '(others)';
+  return (
+    <tr>
+      <th scope="row" class="name">
+        {query === null ? label : <a href={buildTracesLink(query)}>{label}</a>}
+        <small>Types that are too long or too rare to list</small>
+      </th>
+      <td class="service" />
+      <td class="number count">{formatCount(spans)}</td>
+      <td class="trend" />
+      <td class="first" />
+      <td class="last" />
+    </tr>
+  );
+}
+
+interface SeenTimeCellProps {
+  readonly class: string;
+  /** The step in which the exception occurred. */
+  readonly fromMs: number;
+  readonly toMs: number;
+}
+
+/** Shows the middle of the step as an estimate, unless the step lies within one minute. */
+function SeenTimeCell({ class: className, fromMs, toMs }: SeenTimeCellProps) {
+  const format = (ms: number): string => formatSeenTime(ms, settings.value.zone);
+  const latestMs = Math.max(fromMs, Math.min(toMs - 1, getServerTimeMs()));
+  if (format(fromMs) === format(latestMs)) return <td class={`number ${className}`}>{format(fromMs)}</td>;
+  return (
+    <td class={`number ${className}`} title={`Between ${format(fromMs)} and ${format(latestMs)}`}>
+      ~{format((fromMs + latestMs) / 2)}
+    </td>
   );
 }
 

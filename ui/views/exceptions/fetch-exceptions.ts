@@ -1,5 +1,10 @@
 /** Counts the exceptions recorded on spans, by service and type, with one aggregation if possible. */
-import { type AggregateGroup, type AggregateResponse, getStepStartMs } from '../../../src/common/aggregate-response.ts';
+import {
+  type AggregateGroup,
+  type AggregateResponse,
+  type AggregateRow,
+  getStepStartMs,
+} from '../../../src/common/aggregate-response.ts';
 import { ApiError, buildRequestPath, logOnly } from '../../api.ts';
 import { type MarkedBody, type QueryControl, runLongQuery } from '../../long-query.ts';
 import { formatAttributeCondition, formatQueryValue } from '../../search-box/query-syntax.ts';
@@ -11,6 +16,8 @@ export type ExceptionCounts = MarkedBody<
   Pick<AggregateResponse, 'fromMs' | 'stepMs' | 'isComplete'> & {
     readonly notSearched?: AggregateResponse['notSearched'];
     readonly groups: readonly Pick<AggregateGroup, 'key' | 'spans' | 'series'>[];
+    /** The spans in no group, such as those with a value that is too long to name one. */
+    readonly others?: Pick<AggregateRow, 'spans' | 'query'> | null;
     readonly total: Pick<AggregateResponse['total'], 'spans'>;
     readonly groupCount: number;
   }
@@ -22,6 +29,8 @@ export interface ExceptionGroup {
   readonly type: string | null;
   /** The distinct messages, most frequent first. Null stands for spans without a message. */
   readonly messages: readonly (string | null)[];
+  /** Whether some of the spans have none of these messages, because theirs are too long or too numerous. */
+  readonly hasUnlistedMessages: boolean;
   readonly total: number;
   /** One count per time step. */
   readonly counts: readonly number[];
@@ -32,10 +41,14 @@ export interface ExceptionGroup {
 
 export interface ExceptionReport {
   readonly groups: readonly ExceptionGroup[];
+  /** The spans in no group, because their type is too long or there are too many types. Null if there are none. */
+  readonly others: Pick<AggregateRow, 'spans' | 'query'> | null;
   /** A span with several types of exception is in several groups, but counts once here. */
   readonly spanCount: number;
+  /** By how much the groups and `others` exceed `spanCount` for that reason. */
+  readonly repeatedCount: number;
   readonly stepMs: number;
-  /** Whether exceptions may be missing, because spans have expired, or a query timed out or found too many types. */
+  /** Whether exceptions may be missing, because spans have expired or a query timed out. */
   readonly isPartial: boolean;
   /** Whether each group lists all of its messages. */
   readonly hasAllMessages: boolean;
@@ -55,7 +68,12 @@ const maxGroups = 1_000;
 const typeKeys = ['service', 'exception.type'];
 
 const sumSpans = (groups: ExceptionCounts['groups']): number => groups.reduce((sum, { spans }) => sum + spans, 0);
-const hasAllGroups = ({ groups, groupCount }: ExceptionCounts): boolean => groups.length >= groupCount;
+const countOthers = ({ others }: ExceptionCounts): number => others?.spans ?? 0;
+const hasAllGroups = (counts: ExceptionCounts): boolean =>
+  counts.groups.length >= counts.groupCount && countOthers(counts) === 0;
+/** Returns an upper bound on the spans that are in several of the listed groups, as one with several exceptions is. */
+const countRepeats = (counts: ExceptionCounts): number =>
+  sumSpans(counts.groups) + countOthers(counts) - counts.total.spans;
 
 export async function fetchExceptions(
   service: string | null,
@@ -81,18 +99,17 @@ export async function fetchExceptions(
     periodLabel: period.label,
   });
   const messages = await count([...typeKeys, 'exception.message'], (partial) => {
-    if (partial.groups.length > 0 && isAdditive(partial)) onPartial?.(toReport(partial, partial));
+    if (partial.groups.length > 0 && isEnough(partial)) onPartial?.(toReport(partial, partial));
   }).catch((error: unknown) => {
     // There can be too many distinct messages to group by.
     if (error instanceof ApiError && error.code === 'bad-request') return null;
     throw error;
   });
-  const isEnough = messages !== null && hasAllGroups(messages) && isAdditive(messages);
-  return toReport(isEnough ? messages : await count(typeKeys), messages);
+  return toReport(messages !== null && isEnough(messages) ? messages : await count(typeKeys), messages);
 }
 
-/** Whether no span can be in two of the listed groups, as one with several exceptions is. */
-const isAdditive = (counts: ExceptionCounts): boolean => sumSpans(counts.groups) <= counts.total.spans;
+/** Whether every span is in exactly one group, so that the counts by message add up to those by type. */
+const isEnough = (counts: ExceptionCounts): boolean => hasAllGroups(counts) && countRepeats(counts) === 0;
 
 /** The groups are ordered most frequent first. No span may be in two groups of `totals` that have the same type. */
 function summarizeExceptions(
@@ -110,10 +127,12 @@ function summarizeExceptions(
     const counts = (rows[0]?.series?.[0] ?? []).map((_, step) =>
       rows.reduce((sum, { series }) => sum + Number(series?.[0]?.[step] ?? 0), 0),
     );
+    const ownPairs = pairsByException.get(key) ?? [];
     return {
       service: service ?? '',
       type,
-      messages: (pairsByException.get(key) ?? []).map((pair) => pair.key[2] ?? null),
+      messages: ownPairs.map((pair) => pair.key[2] ?? null),
+      hasUnlistedMessages: sumSpans(ownPairs) < sumSpans(rows),
       total: sumSpans(rows),
       counts,
       firstMs: getStepStartMs(
@@ -128,9 +147,11 @@ function summarizeExceptions(
   return {
     ...(expiredToMs > 0 && { hatchStyle: getHatchStyle(steps, groups[0]?.counts.length ?? 1) }),
     groups: groups.toSorted((a, b) => b.total - a.total),
+    others: countOthers(totals) === 0 ? null : (totals.others ?? null),
     spanCount: totals.total.spans,
+    repeatedCount: countRepeats(totals),
     stepMs: totals.stepMs ?? 0,
-    isPartial: totals.isPart === true || !totals.isComplete || !hasAllGroups(totals),
+    isPartial: totals.isPart === true || !totals.isComplete,
     hasAllMessages: messages !== null && hasAllGroups(messages) && pairs.length === messages.groups.length,
   };
 }
@@ -140,8 +161,7 @@ function summarizeExceptions(
  * combinations that cannot be explained by this alone.
  */
 function listCertainPairs(totals: ExceptionCounts, messages: ExceptionCounts): ExceptionCounts['groups'] {
-  // An upper bound on the spans that have several types.
-  const mixedCount = hasAllGroups(totals) ? sumSpans(totals.groups) - totals.total.spans : Infinity;
+  const mixedCount = totals.groups.length >= totals.groupCount ? countRepeats(totals) : Infinity;
   const toKey = ({ key }: ExceptionCounts['groups'][number]): string => JSON.stringify([key[0], key[2]]);
   const pairsByMessage = Map.groupBy(messages.groups, toKey);
   return messages.groups.filter(
@@ -167,8 +187,10 @@ export function buildExceptionQuery(
   { service, type }: Pick<ExceptionGroup, 'service' | 'type'>,
   message: string | null = null,
 ): string {
-  const conditions = [`service:${formatQueryValue(service)}`];
-  if (type !== null) conditions.push(formatAttributeCondition('exception.type', type, true));
+  const conditions = [
+    `service:${formatQueryValue(service)}`,
+    type === null ? '-exception.type=*' : formatAttributeCondition('exception.type', type, true),
+  ];
   if (message !== null) conditions.push(formatAttributeCondition('exception.message', message, true));
   else if (type === null) conditions.push('exception.message=*');
   return conditions.join(' ');
