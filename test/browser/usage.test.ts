@@ -4,6 +4,7 @@ import { TestNode } from '../api/test-node.ts';
 import { sdkFormatNames } from '../support/agents/sdk-formats.ts';
 import { ConversationGenerator } from '../support/agents/conversation-generator.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
+import { type JsonSpan, sendSpans, toNs } from '../support/json-spans.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { tearDown } from './fixtures.ts';
 
@@ -96,5 +97,42 @@ test.each([360, 845, 1_440])('does not overflow horizontally at %i px', async (w
     .first()
     .waitFor();
   expect(await page.evaluate('document.documentElement.scrollWidth - innerWidth')).toBeLessThanOrEqual(0);
+  await page.close();
+});
+
+test('a long conversation that began before the time range has the same totals in the list and on its page', async () => {
+  const minuteMs = 60_000;
+  const firstMs = Date.now() - 300 * minuteMs;
+  const turns = Array.from({ length: 60 }, (_, index): JsonSpan => {
+    const startNs = toNs(firstMs + index * minuteMs);
+    const values = {
+      'gen_ai.operation.name': 'chat',
+      'gen_ai.request.model': 'opal-4',
+      'gen_ai.conversation.id': 'long',
+      'gen_ai.input.messages': JSON.stringify([
+        { role: 'user', parts: [{ type: 'text', content: `Question ${index + 1}?` }] },
+      ]),
+      'gen_ai.usage.input_tokens': 10,
+      'gen_ai.usage.output_tokens': 5,
+      'gen_ai.usage.cost': 0.25,
+    };
+    const fields = index === 1 ? { status: { code: 2, message: 'overloaded' } } : {};
+    return { trace: `turn ${index}`, id: 'chat', startNs, endNs: startNs + 1_000_000n, values, fields };
+  });
+  await sendSpans(node.url, turns);
+  const lastTurns = `from=${toNs(firstMs + 58 * minuteMs)}&to=${toNs(firstMs + 90 * minuteMs)}`;
+  const page = await browser.open('about:blank');
+  for (const filter of ['', '&failed=1']) {
+    await page.goto(`${node.url}/ui/agents?${lastTurns}${filter}`);
+    await page.getByRole('row', { name: /Question 1\? .*overloaded 60 900 \$15\.00$/ }).waitFor();
+    await page.getByText('Including 58 turns outside the time range').waitFor();
+  }
+  await page.getByRole('link', { name: 'Question 1?' }).click();
+  await page
+    .getByText('Usage of all 60 traces: 600 input tokens and 300 output tokens. Estimated cost: $15.00.')
+    .waitFor();
+  await page.getByRole('heading', { name: /^The first 50 turns/ }).waitFor();
+  await page.getByRole('button', { name: 'Load later traces' }).click();
+  await page.getByText('Usage: 600 input tokens and 300 output tokens. Estimated cost: $15.00.').waitFor();
   await page.close();
 });

@@ -4,7 +4,11 @@ import type { RankedTrace, TurnOverview } from '../../src/common/api-types.ts';
 import type { TurnStep } from '../../src/otlp/agents/turn.ts';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { buildAgentsQuery, groupConversations } from '../../ui/views/usage/conversation-rows.ts';
-import { fetchConversations, type TraceSearch } from '../../ui/views/usage/fetch-conversations.ts';
+import {
+  type ConversationSearches,
+  fetchConversations,
+  type TraceSearch,
+} from '../../ui/views/usage/fetch-conversations.ts';
 import { findExcerpt, parseSearchTerms } from '../../ui/views/usage/match-excerpts.ts';
 
 const createTrace = (start: number, conversation: string | null, turn: Partial<TurnOverview> = {}): RankedTrace => ({
@@ -24,10 +28,11 @@ const traces = [
 ];
 
 const createSearch =
-  (pageSize: number): TraceSearch =>
+  (pageSize: number, from = 0): TraceSearch =>
   async (q, cursor) => {
     parseQuery(q);
-    const matches = traces.filter(({ turn }) => {
+    const matches = traces.filter(({ startNs, turn }) => {
+      if (Number(startNs) < from) return false;
       if (q.includes('conversation:')) return q.includes(`conversation:${turn?.conversation}`);
       if (q.includes('text:')) return turn?.asked === 'money';
       return !q.includes('error') || turn?.failed !== null;
@@ -39,30 +44,38 @@ const createSearch =
       searchedTo: null,
     };
   };
+const createSearches = (pageSize: number, from = 0): ConversationSearches => ({
+  inPeriod: createSearch(pageSize, from),
+  allTime: createSearch(pageSize),
+});
 const allRows = groupConversations(traces, []);
 
 // A trace without a conversation is keyed by a space followed by its ID.
 test.each([
-  ['a text search', buildAgentsQuery('text:money', false), 200, ['a', 'b', ' t4']],
-  ['the failure filter', buildAgentsQuery('', true), 200, ['a']],
-  ['a page boundary', buildAgentsQuery('', false), 2, ['a', 'b']],
-])('%s does not change the summary row of a conversation', async (_, q, pageSize, keys) => {
-  const loaded = await fetchConversations(q, null, createSearch(pageSize), () => undefined);
+  ['a text search', buildAgentsQuery('text:money', false), createSearches(200), ['a', 'b', ' t4']],
+  ['the failure filter', buildAgentsQuery('', true), createSearches(200), ['a']],
+  ['a page boundary', buildAgentsQuery('', false), createSearches(2), ['a', 'b']],
+  ['the start of the period', buildAgentsQuery('', false), createSearches(200, 5), ['a', 'b']],
+])('%s does not change the summary row of a conversation', async (_, q, searches, keys) => {
+  const loaded = await fetchConversations(q, null, searches, () => undefined);
   expect(groupConversations(loaded.traces, [])).toEqual(allRows.filter(({ key }) => keys.includes(key)));
   expect(loaded.isIncomplete).toBe(false);
 });
 
 test('counts each turn once across pages, and remembers which turns matched', async () => {
-  const [q, search] = [buildAgentsQuery('text:money', false), createSearch(2)];
-  const firstPage = await fetchConversations(q, null, search, () => undefined);
-  const loaded = await fetchConversations(q, firstPage, search, () => undefined);
+  const q = buildAgentsQuery('text:money', false);
+  const searches = createSearches(2);
+  const firstPage = await fetchConversations(q, null, searches, () => undefined);
+  const loaded = await fetchConversations(q, firstPage, searches, () => undefined);
   expect(groupConversations(loaded.traces, [])).toEqual(allRows.slice(0, 3));
   expect([...loaded.matchingIds]).toEqual(['t5', 't4', 't3']);
 });
 
 test('reports that turns may be missing if the search for them does not finish', async () => {
   const search: TraceSearch = async () => ({ traces: traces.slice(0, 1), next: 'more', searchedTo: '5' });
-  expect(await fetchConversations('{text:money}', null, search, () => undefined)).toMatchObject({ isIncomplete: true });
+  expect(
+    await fetchConversations('{text:money}', null, { inPeriod: search, allTime: search }, () => undefined),
+  ).toMatchObject({ isIncomplete: true });
 });
 
 test.each([

@@ -8,9 +8,8 @@ import { useSearchBox } from '../../search-box/search-box.tsx';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { EmptyState, PageHeader } from '../../shared/layout.tsx';
 import { useRequest } from '../../shared/use-request.ts';
-import { fetchTracesUsage, describeCost } from '../../trace/agents/cost.tsx';
-import { describeTokens } from '../../trace/agents/run-summary.ts';
-import { summarizeStory, getTimeRange, isTurn, sumStoryTokens } from './turn-summary.ts';
+import { summarizeStory, isTurn } from './turn-summary.ts';
+import { useStoryUsage } from './use-story-usage.ts';
 import { buildTraceLink, TurnRow } from './turn-row.tsx';
 import { useRowNavigation } from '../../shared/use-row-navigation.ts';
 import { GapsLink } from '../../shared/manual-link.tsx';
@@ -65,15 +64,7 @@ function Story({ parameters }: Pick<UiLocation, 'parameters'>) {
   const listHref = formatUrl({ path: '/ui/', parameters });
   const { listRef, selectedRow } = useRowNavigation(traces, buildTraceLink, { back: () => navigate(listHref) });
   const nextCursor = value?.next ?? null;
-  const traceIds = traces.map(({ traceId }) => traceId);
-  const usageResult = useRequest(traceIds.join(' ') || null, (signal) =>
-    fetchTracesUsage({ traceIds, ...getTimeRange(traces) }, signal),
-  ).value;
-  const tokens = sumStoryTokens(traces);
-  /** Total cost by trace ID. A trace can use several models. */
-  const costByTraceId = new Map<string | null, number>();
-  for (const entry of usageResult?.usage ?? [])
-    if (entry.cost !== null) costByTraceId.set(entry.value, (costByTraceId.get(entry.value) ?? 0) + entry.cost);
+  const { summary: usageSummary, costByTraceId } = useStoryUsage(search, traces, nextCursor !== null);
   const describeResult = (): string => {
     if (value === null) return error === null ? 'Loading traces…' : 'Could not load the traces.';
     if (traces.length > 0) return summarizeStory(traces, nextCursor !== null);
@@ -90,12 +81,7 @@ function Story({ parameters }: Pick<UiLocation, 'parameters'>) {
           </a>
         }
       >
-        {tokens.read + tokens.written === 0 ? null : (
-          <p class="quiet">
-            Usage: {describeTokens(tokens)}.{' '}
-            {usageResult === null ? null : describeCost(usageResult.usage, usageResult.isPartial)}
-          </p>
-        )}
+        {usageSummary === null ? null : <p class="quiet">{usageSummary}</p>}
       </PageHeader>
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       {value?.truncated === true ? (

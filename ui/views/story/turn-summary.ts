@@ -58,7 +58,10 @@ function summarizeToolCalls(steps: readonly TurnStep[]): ToolCallSummary[] {
 }
 
 /** Returns the range from the first start to the last end, in ns since the epoch. */
-export function getTimeRange(traces: readonly StoryTrace[]): { readonly from: string; readonly to: string } {
+export function getTimeRange(traces: readonly Pick<StoryTrace, 'startNs' | 'durationNs'>[]): {
+  readonly from: string;
+  readonly to: string;
+} {
   const intervals = traces.map(
     ({ startNs, durationNs }) => [BigInt(startNs), BigInt(startNs) + BigInt(durationNs)] as const,
   );

@@ -1,7 +1,7 @@
 /** Groups agent traces into a list of conversations, newest first. */
 import type { TurnOverview, RankedTrace } from '../../../src/common/api-types.ts';
 import { quoteQueryString } from '../../search-box/query-syntax.ts';
-import { pluralize, formatCount } from '../../format.ts';
+import { pluralize, formatCount, toMs } from '../../format.ts';
 import { buildConversationLink, formatConversationCondition } from '../../trace/agents/story-link.ts';
 import { addBraces } from './query-groups.ts';
 import type { UsageRow } from './usage-rows.ts';
@@ -30,8 +30,8 @@ export interface ConversationRow {
 type TurnTrace = Pick<RankedTrace, 'traceId' | 'startNs' | 'turn'>;
 
 /**
- * `traces` may lack the older traces of a conversation. `usageRows` holds each conversation's totals for the whole
- * period.
+ * `traces` may lack some turns of a conversation while they are loading, or if there are too many. `usageRows` holds
+ * each conversation's totals for the period, which then give a better lower bound.
  */
 export function groupConversations(traces: readonly TurnTrace[], usageRows: readonly UsageRow[]): ConversationRow[] {
   const usageByConversation = new Map(usageRows.map((row) => [row.value, row]));
@@ -83,6 +83,18 @@ export function interpretSearchText(input: string): string {
   if (input === '' || /[:=<>{}]|^[-!(]*(?:error|root)\b/.test(input)) return input;
   return `text:${quoteQueryString(input.replace(/^"(.*)"$/, '$1'))}`;
 }
+
+/** Counts the turns that the rows include although they start outside the time range. */
+export const countTurnsOutside = (
+  traces: readonly TurnTrace[],
+  rows: readonly ConversationRow[],
+  fromMs: number,
+  endMs: number | null,
+): number => {
+  const listedIds = new Set(rows.flatMap(({ traceIds }) => traceIds));
+  const isOutside = (ms: number): boolean => ms < fromMs || ms >= (endMs ?? Infinity);
+  return traces.filter(({ traceId, startNs }) => listedIds.has(traceId) && isOutside(toMs(startNs))).length;
+};
 
 export const maxCostliestConversations = 20;
 

@@ -4,7 +4,7 @@ import { useSignal } from '@preact/signals';
 import { useRef, useState } from 'preact/hooks';
 import { replaceParameters, navigate, currentLocation } from '../../router.ts';
 import type { ChartCursor } from '../../charts/time-chart.tsx';
-import { formatCompact, formatClock, formatCount, formatDollars, toMs } from '../../format.ts';
+import { formatCompact, formatClock, formatCount, formatDollars, pluralize, toMs } from '../../format.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { Card, EmptyState } from '../../shared/layout.tsx';
 import { getPeriod } from '../../shared/period.ts';
@@ -16,12 +16,13 @@ import { settings } from '../../settings.ts';
 import {
   buildAgentsQuery,
   type ConversationRow,
+  countTurnsOutside,
   groupConversations,
   maxCostliestConversations,
   summarizeConversations,
   buildCostliestQuery,
 } from './conversation-rows.ts';
-import { createTraceSearch, fetchConversations, type LoadedConversations } from './fetch-conversations.ts';
+import { createSearches, fetchConversations, type LoadedConversations } from './fetch-conversations.ts';
 import { type ExcerptsByTrace, fetchExcerpts, type MatchExcerpt, parseSearchTerms } from './match-excerpts.ts';
 import { TurnTime } from './turn-time.tsx';
 import { AgentsHeader, useAgentsSearchBox } from './agents-header.tsx';
@@ -61,10 +62,15 @@ function ConversationList({ q, isFailed, isSortedByCost }: ConversationListProps
   const { value, error, isLoading, retry } = useRequest<LoadedConversations>(
     canRank && usageRequest.isLoading ? null : `${query} ${previousPage?.next}`,
     async (signal, onPartial) => {
-      const search = createTraceSearch(period.getParameters(), signal);
-      let loaded = await fetchConversations(query, previousPage, search, onPartial);
+      const searches = createSearches(period.getParameters(), signal);
+      // The search for failures misses those from before the period, which the unfiltered list shows.
+      const earlier =
+        isFailed && q === '' && previousPage === null
+          ? { ...(await fetchConversations(buildAgentsQuery('', false), null, searches, () => undefined)), next: null }
+          : previousPage;
+      let loaded = await fetchConversations(query, earlier, searches, onPartial);
       // A ranking is complete only when each of its conversations has been found.
-      if (isRanked) while (loaded.next !== null) loaded = await fetchConversations(query, loaded, search, onPartial);
+      if (isRanked) while (loaded.next !== null) loaded = await fetchConversations(query, loaded, searches, onPartial);
       return loaded;
     },
     { keepsPrevious: true },
@@ -81,6 +87,8 @@ function ConversationList({ q, isFailed, isSortedByCost }: ConversationListProps
     back: () => (q === '' ? navigate('/ui/') : replaceParameters({ q: null })),
   });
   const nextCursor = value?.next ?? null;
+  const fromMs = period.endMs === null ? (usageRequest.value?.fromMs ?? 0) : period.endMs - period.durationMs;
+  const outsideCount = countTurnsOutside(value?.traces ?? [], rows, fromMs, period.endMs);
   // Without prices, conversations are ranked by tokens.
   const hasPrices = usageRows.some(({ cost }) => cost !== null);
   const describeResult = (): string => {
@@ -98,13 +106,18 @@ function ConversationList({ q, isFailed, isSortedByCost }: ConversationListProps
       {error === null ? null : <ErrorMessage error={error} retry={retry} />}
       <QueryProgress queries={[usageRequest]} />
       {value?.isIncomplete === true ? (
-        <p class="notice warn">Older turns of some conversations were not loaded, so their failures may be missing.</p>
+        <p class="notice warn">
+          Older turns of some conversations were not loaded, so their totals and failures may be incomplete.
+        </p>
       ) : null}
       {usageRequest.value === null || isFiltered || rows.length === 0 ? null : (
         <UsageCharts response={usageRequest.value} cursor={cursor} metrics={['cost', 'tokens']} />
       )}
       <Card
         title="Conversations"
+        description={
+          outsideCount === 0 ? undefined : `Including ${pluralize(outsideCount, 'turn')} outside the time range`
+        }
         isFlush
         actions={
           <>

@@ -1,7 +1,7 @@
 /**
- * Loads the traces behind the conversation list. A search or a page boundary selects only some turns of a conversation,
- * so the other turns are fetched afterwards. Otherwise a row's failure, first message and totals would depend on how
- * the conversation was found.
+ * Loads the traces behind the conversation list. A search, the period or a page boundary selects only some turns of a
+ * conversation, so the other turns are fetched afterwards. Otherwise a row's failure, first message and totals would
+ * depend on how the conversation was found, and differ from those on its own page.
  */
 import type { RankedTrace } from '../../../src/common/api-types.ts';
 import { streamJsonLines, type QueryParameters, logOnly } from '../../api.ts';
@@ -12,7 +12,7 @@ import type { ApiResponse } from '../../../src/api/v1/client-types.ts';
 
 export type TracePage = Pick<ApiResponse<'searchTraces'>, 'traces' | 'next' | 'searchedTo'>;
 
-/** For each conversation found on this or an earlier page, `traces` holds all its turns within the selected period. */
+/** For each conversation found on this or an earlier page, `traces` holds all its turns, even outside the period. */
 export interface LoadedConversations extends TracePage {
   /** The IDs of the traces that match the query. */
   readonly matchingIds: ReadonlySet<string>;
@@ -27,12 +27,24 @@ export type TraceSearch = (
   onPartial?: (traces: readonly RankedTrace[]) => void,
 ) => Promise<TracePage>;
 
+export interface ConversationSearches {
+  /** Finds the conversations. */
+  readonly inPeriod: TraceSearch;
+  /** Finds their other turns. */
+  readonly allTime: TraceSearch;
+}
+
 const pageSize = 200;
 /** Keeps each query within the node's length limit. */
 const maxConversationsPerQuery = 40;
 const maxPagesPerQuery = 10;
 
-export const createTraceSearch =
+export const createSearches = (period: QueryParameters, signal: AbortSignal): ConversationSearches => ({
+  inPeriod: createTraceSearch(period, signal),
+  allTime: createTraceSearch({}, signal),
+});
+
+const createTraceSearch =
   (period: QueryParameters, signal: AbortSignal): TraceSearch =>
   async (q, cursor, onPartial) => {
     const parameters = { q, ...period, turns: 'true', limit: pageSize, after: cursor, ...logOnly };
@@ -49,25 +61,25 @@ export const createTraceSearch =
 export async function fetchConversations(
   q: string,
   previous: LoadedConversations | null,
-  search: TraceSearch,
+  searches: ConversationSearches,
   onPartial: (partialResult: LoadedConversations) => void,
 ): Promise<LoadedConversations> {
   const earlierTraces = previous?.traces ?? [];
   const isUnfiltered = q === buildAgentsQuery('', false);
-  // Stream partial results only for the first unfiltered page, where the same response carries the other turns.
-  const page = await search(q, previous?.next ?? null, (traces) => {
+  // Stream partial results only for the first unfiltered page, which carries most of the other turns.
+  const page = await searches.inPeriod(q, previous?.next ?? null, (traces) => {
     if (isUnfiltered && previous === null)
       onPartial({ traces, next: null, searchedTo: null, matchingIds: new Set(), isIncomplete: false });
   });
   const knownConversations = getConversationIds(earlierTraces);
-  const newConversations =
-    isUnfiltered && page.next === null
-      ? []
-      : [...getConversationIds(page.traces)].filter((id) => !knownConversations.has(id));
+  const newConversations = [...getConversationIds(page.traces)].filter((id) => !knownConversations.has(id));
   const traces = [...earlierTraces, ...page.traces];
   let isIncomplete = previous?.isIncomplete ?? false;
   for (let offset = 0; offset < newConversations.length; offset += maxConversationsPerQuery) {
-    const turns = await fetchAllTurns(newConversations.slice(offset, offset + maxConversationsPerQuery), search);
+    const turns = await fetchAllTurns(
+      newConversations.slice(offset, offset + maxConversationsPerQuery),
+      searches.allTime,
+    );
     traces.push(...turns.traces);
     isIncomplete ||= turns.next !== null;
   }
