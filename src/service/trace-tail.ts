@@ -1,6 +1,7 @@
 /**
  * Live tail: reports the traces that match a query as their spans arrive. It scans new blocks for candidates and
  * evaluates only a sample of them as complete traces, because a user cannot read more and a busy node has other work.
+ * A token bucket sizes the sample, so that a burst, such as the backlog after a reconnection, is still listed in full.
  */
 import { limits } from '../common/limits.ts';
 import { traceIdBytes } from '../otlp/constants.ts';
@@ -26,8 +27,12 @@ import type { ReadViewFactory } from './views/read-views.ts';
 export interface TailPage {
   /** The current state of the matching traces. A trace is reported again when more of its spans arrive. */
   readonly traces: readonly TraceSummary[];
-  /** The number of matching traces that are not listed. An estimate if the query has trace-level conditions. */
+  /** The number of matching traces that are not listed. */
   readonly skipped: number;
+  /** Their IDs, with which a client counts each trace once. Null if they are too many, or not known to match. */
+  readonly skippedIds: readonly string[] | null;
+  /** True if `skipped` is extrapolated from the sample, because only a whole trace decides whether it matches. */
+  readonly isEstimate: boolean;
   /** True if some blocks were skipped for lack of time, so more traces may match. */
   readonly isTruncated: boolean;
   /** The last log entry that the page covers. */
@@ -50,13 +55,16 @@ export class TraceTail {
    */
   readonly #tracesWithRecords = new Set<string>();
   readonly #traceMatcher: TraceMatcher;
+  readonly #hasOnlySpanConditions: boolean;
+  /** The token bucket: how many traces could be evaluated at `#lastRefillMs`. */
+  #allowance: number = limits.tailTracesMax;
+  #lastRefillMs = -Infinity;
 
   /** Throws `bad-request` if the query has an invalid pattern. */
   constructor({ traces }: Query, views: ReadViewFactory) {
     this.#views = views;
-    this.#spanMatcher = compileSpanCondition(
-      hasOnlySpanConditions(traces) ? getPrimarySpanCondition(traces) : everySpan,
-    );
+    this.#hasOnlySpanConditions = hasOnlySpanConditions(traces);
+    this.#spanMatcher = compileSpanCondition(this.#hasOnlySpanConditions ? getPrimarySpanCondition(traces) : everySpan);
     const recordCondition = toRecordCondition(traces);
     this.#recordMatcher = recordCondition && compileSpanCondition(toStoredRecordCondition(recordCondition));
     this.#traceMatcher = new TraceMatcher(ensureRanked(traces), allTime);
@@ -92,12 +100,19 @@ export class TraceTail {
           if (clock.monotonicMs() >= workDeadlineMs) break;
         }
       }
-      const sampledIds = sampleEvenly([...traceIds], limits.tailTracesMax);
+      const sampledIds = sampleEvenly([...traceIds], this.#takeAllowance(traceIds.size, clock.monotonicMs()));
       const traces = await this.#evaluateTraces(sampledIds, view);
-      const unsampledCount = traceIds.size - sampledIds.length;
+      const skippedIds = [...traceIds.difference(new Set(sampledIds))];
+      const isPrefilterExact = this.#hasOnlySpanConditions && traces.length === sampledIds.length;
+      const isEstimate = skippedIds.some((id) => !isPrefilterExact || this.#tracesWithRecords.has(id));
       return {
         traces,
-        skipped: Math.round(unsampledCount * (traces.length / Math.max(1, sampledIds.length))),
+        skipped: Math.round(skippedIds.length * (traces.length / Math.max(1, sampledIds.length))),
+        skippedIds:
+          isEstimate || skippedIds.length > limits.tailSkippedIdsMax
+            ? null
+            : skippedIds.map((id) => Buffer.from(id, 'latin1').toString('hex')),
+        isEstimate,
         isTruncated: lastIndex < snapshot.lastIndex,
         // A client can resume from a position that this node has not reached yet.
         lastIndex: asIndex(Math.max(afterIndex, snapshot.lastIndex)),
@@ -105,6 +120,16 @@ export class TraceTail {
     } finally {
       release();
     }
+  }
+
+  /** Returns how many of the candidates may be evaluated: at least one, if there are any. */
+  #takeAllowance(candidateCount: number, nowMs: number): number {
+    const refill = (limits.tailTracesPerSecond * (nowMs - this.#lastRefillMs)) / 1_000;
+    const allowance = Math.min(limits.tailTracesMax, this.#allowance + refill);
+    const count = Math.min(candidateCount, Math.max(1, Math.floor(allowance)));
+    this.#allowance = allowance - count;
+    this.#lastRefillMs = nowMs;
+    return count;
   }
 
   /** Adds to `traceIds` each trace that may match because of a span or log record in the block. */

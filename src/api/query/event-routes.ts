@@ -74,11 +74,13 @@ export async function eventRoutes(
     const subscriber = createSubscriber(events, reply);
     const readPage = async (afterIndex: LogIndex): Promise<LogPage> => {
       if (events.appliedIndex === afterIndex) return { messages: [], lastIndex: afterIndex };
-      const { traces, skipped: skippedCount, isTruncated, lastIndex } = await tail.readAfter(afterIndex);
-      const hasUpdate = traces.length > 0 || skippedCount > 0 || isTruncated;
+      const { traces, skipped, skippedIds, isEstimate, isTruncated, lastIndex } = await tail.readAfter(afterIndex);
+      const hasUpdate = traces.length > 0 || skipped > 0 || isEstimate || isTruncated;
       const json = JSON.stringify({
         traces: traces.map(toTraceOverview),
-        skipped: skippedCount,
+        skipped,
+        ...(skipped > 0 && skippedIds !== null ? { skippedIds } : {}),
+        ...(isEstimate ? { estimated: true } : {}),
         ...(isTruncated ? { truncated: true } : {}),
       });
       return { messages: hasUpdate ? [{ id: events.formatId(lastIndex), json }] : [], lastIndex };

@@ -286,7 +286,7 @@ function createTailTransform(
 ): Subscription['transform'] {
   const matcher = new TraceMatcher(ensureRanked(condition), allTime);
   return async (json) => {
-    const { traces, skipped, truncated } = JSON.parse(json) as TailMessage;
+    const { traces, ...omissions } = JSON.parse(json) as TailMessage;
     const matches: object[] = [];
     for (const { traceId } of traces) {
       const id = Buffer.from(traceId, 'hex');
@@ -298,8 +298,12 @@ function createTailTransform(
       }
       if (matcher.rank !== null) matches.push(toTraceOverview(matcher.summarize(traceId)));
     }
-    if (matches.length === 0 && skipped === 0 && truncated === undefined) return null;
-    return JSON.stringify({ traces: matches, skipped, truncated });
+    const { skipped, estimated, truncated } = omissions;
+    if (matches.length === 0 && skipped === 0 && estimated === undefined && truncated === undefined) return null;
+    if (skipped === 0 || hasOnlySpanConditions(condition)) return JSON.stringify({ traces: matches, ...omissions });
+    // The cell has counted the traces that it left out without applying the trace-level conditions.
+    const estimate = Math.round((skipped * matches.length) / Math.max(1, traces.length));
+    return JSON.stringify({ traces: matches, skipped: estimate, estimated: true, truncated });
   };
 }
 

@@ -1,5 +1,6 @@
 /** `GET /api/v1/events` and `GET /api/v1/tail` on a real node. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import type { ApiResponse } from '../../../src/api/v1/client-types.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { readServerSentEvents } from '../../../src/common/server-sent-events.ts';
 import { type StreamMessage, type CommitEvent, streamEvents } from '../../support/event-stream-client.ts';
@@ -149,10 +150,30 @@ test('a tail reports matching traces, including their previously stored spans', 
   expect(messages).toMatchObject([{ traces: [{ traceId: traceId(20), spans: 2, errors: 1 }], skipped: 0 }]);
 });
 
-test('a tail reports how many traces it skipped', async () => {
-  const spans = Array.from({ length: limits.tailTracesMax + 7 }, (_, index) => ({ trace: 30 + index }));
+const createBurst = (count: number): SpanSpec[] =>
+  Array.from({ length: count }, (_, index) => ({ trace: 100 + index }));
+
+test('a tail lists a whole burst', async () => {
+  const [message] = await readTail('service:till', () => store({ till: createBurst(limits.tailTracesMax) }));
+  expect(message).toEqual({ traces: expect.objectContaining({ length: limits.tailTracesMax }), skipped: 0 });
+});
+
+test('a tail identifies the traces that it skipped', async () => {
+  const spans = createBurst(limits.tailTracesMax + 7);
   const [message] = await readTail('service:till', () => store({ till: spans, shop: [{ trace: 90 }] }));
   expect(message).toMatchObject({ traces: { length: limits.tailTracesMax }, skipped: 7 });
+  expect(message).not.toHaveProperty('estimated');
+  const { traces, skippedIds = [] } = message as ApiResponse<'tailTraces', 'events'>;
+  expect([...traces.map((trace) => trace.traceId), ...skippedIds].toSorted()).toEqual(
+    spans.map(({ trace }) => traceId(trace)),
+  );
+});
+
+test('a tail reports that it tested only a sample against a trace condition, even if none of it matched', async () => {
+  const messages = await readTail('{service:till} {error}', () =>
+    store({ till: createBurst(limits.tailTracesMax + 1) }),
+  );
+  expect(messages).toEqual([{ traces: [], skipped: 0, estimated: true }]);
 });
 
 test.each([

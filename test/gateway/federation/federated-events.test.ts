@@ -1,7 +1,9 @@
 /** Tests how a gateway merges the event streams of several cells. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { limits } from '../../../src/common/limits.ts';
 import { type ServerSentEvent, readServerSentEvents } from '../../../src/common/server-sent-events.ts';
 import { type StreamMessage, streamEvents } from '../../support/event-stream-client.ts';
+import { sendSpans } from '../../support/json-spans.ts';
 import { FederatedCells } from './federated-cells.ts';
 
 let cells: FederatedCells;
@@ -108,6 +110,25 @@ test('a live tail shows a trace with its spans from all cells', async () => {
     break;
   }
   controller.abort();
+});
+
+test.each([
+  ['service:till', { skipped: 3, skippedIds: { length: 3 } }],
+  ['{service:till}{error}', { traces: [], skipped: 0, estimated: true }],
+])('a live tail of %s reports the traces that a cell skipped', async (q, expected) => {
+  const controller = new AbortController();
+  const tail = await fetch(`${cells.url}/api/v1/tail?q=${q}`, { signal: controller.signal });
+  const events = readServerSentEvents(tail.body as ReadableStream<Uint8Array<ArrayBuffer>>);
+  await events.next();
+  const labels = Array.from({ length: limits.tailTracesMax + 3 }, (_, index) => `${q} ${index}`);
+  await sendSpans(
+    cells.nodes[0]?.url ?? '',
+    labels.map((id) => ({ trace: id, id, service: 'till', startNs: 1n, endNs: 2n })),
+  );
+  let data: string | null = null;
+  while (data === null) ({ data } = (await events.next()).value as ServerSentEvent);
+  controller.abort();
+  expect(JSON.parse(data)).toMatchObject(expected);
 });
 
 test('rejects a malformed or unknown event ID', async () => {

@@ -181,5 +181,7 @@ export const blockEvent = object({
 export const tailMessage = object({
   traces: [z.array(traceSummary), 'Matching traces that have received new spans.'],
   skipped: [integer, 'The number of further matching traces that were left out.'],
+  skippedIds: [z.array(hexId).optional(), 'The IDs of those traces, unless they are too many or not known to match.'],
+  estimated: [marker, 'Present if `skipped` is an estimate, because only a sample was tested against the query.'],
   truncated: [marker, 'Present if not all new spans could be searched in time.'],
 });
