@@ -54,16 +54,6 @@ export function createDefaultSteps(time: TimeRangeNs): TimeSteps {
   return createStepsWithin(time, stepMs, Math.floor(Number(time.fromNs / nsPerMs) / unitMs) * unitMs);
 }
 
-const maxHourlySteps = 100;
-
-/** Returns steps of one hour, or of several hours for a long range. Only the spans within `time` are counted. */
-export function createHourlySteps(time: TimeRangeNs): TimeSteps {
-  const fromMs = hourMs * Math.floor(Number(time.fromNs / nsPerMs) / hourMs);
-  const durationMs = Number(time.toNs / nsPerMs) + 1 - fromMs;
-  const stepMs = hourMs * Math.ceil(durationMs / hourMs / maxHourlySteps);
-  return { fromMs, stepMs, count: Math.ceil(durationMs / stepMs), time };
-}
-
 /** Returns a step length that covers a range of `durationMs`, wherever within a minute the range starts. */
 export const computeCoveringStepMs = (durationMs: number): number => minuteMs * Math.ceil(durationMs / minuteMs + 1);
 
