@@ -1,6 +1,9 @@
 /**
  * Builds the edge tables of the service map in the background (rule S13 in docs/protocol.md): first those of the index
  * windows on disk, newest first, and then those of closed hours. Queries join the windows that it has not reached.
+ *
+ * It also joins the open window in slices as that grows, and keeps them in memory. A query then joins at most one
+ * slice, and the window's table is the sum of the slices.
  */
 import { toError } from '../common/errors.ts';
 import { limits } from '../common/limits.ts';
@@ -14,12 +17,13 @@ import type { EdgeTableCounts } from '../query/service-map/read-call-rows.ts';
 import { WindowJoiner } from '../query/service-map/window-joiner.ts';
 import { allTime } from '../query/time/time-range.ts';
 import { minFormatLevelForEdgeTables } from '../raft/format-level.ts';
-import { emptyLog } from '../raft/types.ts';
+import { asIndex, emptyLog } from '../raft/types.ts';
 import type { LogGroup } from '../replication/log-group.ts';
 import { findWindowOf } from '../store/index/duplicate-marks.ts';
 import type { EncodedEdgeTable, MissingEdgeTable } from '../store/index/edge-table-store.ts';
 import type { SearchableWindow } from '../store/index/searchable-window.ts';
 import { hasIndexInRange } from '../store/log/sorted-indexes.ts';
+import type { EntryRange } from '../store/packs/pack-format.ts';
 import { raftLogName } from '../store/segments/segment-cache.ts';
 import type { ReadViewFactory } from './views/read-views.ts';
 
@@ -40,6 +44,8 @@ export class EdgeTableBuilder {
   /** The monotonic times before which not to build a table again, by its kind and range. */
   readonly #retryTimesMs = new Map<string, number>();
   #cancelPoll: () => void = () => undefined;
+  /** The last entry of the open window for which a join has been started. */
+  #preparedThrough = emptyLog.index;
 
   constructor(views: ReadViewFactory) {
     const { platform, logger } = views.node.context;
@@ -72,7 +78,10 @@ export class EdgeTableBuilder {
     if (this.job.isStopped) return;
     this.#cancelPoll = platform.clock.after(nodeLimits.edgeTablePollMs, () => {
       this.start();
-      if (!this.job.isRunning && this.#plan() !== undefined) this.job.poll(() => this.#buildAll());
+      if (this.job.isRunning) return;
+      if (this.#plan() !== undefined) return this.job.poll(() => this.#buildAll());
+      const slice = this.#planSlice();
+      if (slice !== null) this.job.poll(() => this.#prepare(slice));
     });
   }
 
@@ -88,11 +97,45 @@ export class EdgeTableBuilder {
     return group?.index.listMissingEdgeTables() ?? [];
   }
 
+  /** Null while the job must not run. */
+  get #group(): LogGroup | null {
+    const { group, context, stoppingError, barrierError } = this.#views.node;
+    if (group === null || this.job.isStopped || (stoppingError ?? barrierError) !== null) return null;
+    const isBusy = group.purger.isActive || group.tombstoneTracker.isRebuilding || group.index.isRebuilding;
+    return isBusy || context.diskMonitor.level === 'reserve' ? null : group;
+  }
+
+  /** Returns the first entries of the open window, once another slice of them is marked and has segments. */
+  #planSlice(): EntryRange | null {
+    const { segments } = this.#views.node.context;
+    const index = this.#group?.index;
+    if (index === undefined || index.applied === this.#preparedThrough) return null;
+    const window = index.getSearchableWindowsAfter(emptyLog.index).at(-1);
+    if (window === undefined || window.last <= index.flushedIndex) return null;
+    const start = Math.max(this.#preparedThrough, window.first - 1);
+    let last = asIndex(start);
+    for (
+      let segment;
+      (segment = segments.findNextInMemory(raftLogName, asIndex(last + 1))) !== null;
+      last = segment.last
+    )
+      if (segment.last > window.duplicates.markedThrough) break;
+    const bytes = (window.stats.bytes * (last - start)) / (window.last - window.first + 1);
+    return bytes < limits.mapSliceBytes / 2 ? null : { first: window.first, last };
+  }
+
+  #prepare({ first, last }: EntryRange): Promise<void> {
+    this.#preparedThrough = last;
+    return this.#withView(async (view, source) => {
+      const window = findWindowOf(source.windows, first);
+      if (window?.first === first) await this.#createJoiner(view, source).prepare({ source, window, first, last });
+    });
+  }
+
   #plan(): MissingEdgeTable | undefined {
-    const { group, context, stoppingError } = this.#views.node;
-    if (group === null || this.job.isStopped || stoppingError !== null) return undefined;
-    if (context.diskMonitor.level === 'reserve' || group.purger.isActive || group.tombstoneTracker.isRebuilding)
-      return undefined;
+    const { context } = this.#views.node;
+    const group = this.#group;
+    if (group === null) return undefined;
     const nowMs = context.platform.clock.monotonicMs();
     for (const [key, retryAtMs] of this.#retryTimesMs) if (retryAtMs <= nowMs) this.#retryTimesMs.delete(key);
     const missing = this.#listMissing().filter((table) => !this.#retryTimesMs.has(toKey(table)));
@@ -134,7 +177,7 @@ export class EdgeTableBuilder {
     }
   }
 
-  async #build(missing: MissingEdgeTable): Promise<void> {
+  async #withView(read: (view: ReadView, source: OrderedLog) => Promise<void>): Promise<void> {
     const { node } = this.#views;
     const group = node.requireGroup();
     const deadlineMs = node.context.platform.clock.monotonicMs() + buildTimeoutMs;
@@ -142,23 +185,29 @@ export class EdgeTableBuilder {
     const context = { group, consistency: 'linearizable', applied: group.index.applied, deadlineMs } as const;
     const { view, release } = await this.#views.open(context, { kind: 'aggregation' });
     try {
-      const order = orderLogs(view);
-      const source = order[0] as OrderedLog;
-      const unpurgedBlocks = (await source.log.listUnpurgedBlocks?.()) ?? [];
-      if (missing.first <= source.log.afterIndex || hasIndexInRange(unpurgedBlocks, missing.first, missing.last))
-        return;
-      const throttled = { ...view, executor: this.#views.createExecutor('search') };
-      if (missing.kind === 'hour') await this.#buildHour(throttled, source, missing);
-      else await this.#buildWindow(throttled, source, missing);
+      await read({ ...view, executor: this.#views.createExecutor('search') }, orderLogs(view)[0] as OrderedLog);
     } finally {
       release();
     }
   }
 
+  #createJoiner(view: ReadView, source: OrderedLog): WindowJoiner {
+    const cache = this.#views.resources.getCaches().edgeTables;
+    return new WindowJoiner({ view, order: [source], cache, limiter: unlimited });
+  }
+
+  #build(missing: MissingEdgeTable): Promise<void> {
+    return this.#withView(async (view, source) => {
+      const { kind, first, last } = missing;
+      const unpurgedBlocks = (await source.log.listUnpurgedBlocks?.()) ?? [];
+      if (first <= source.log.afterIndex || hasIndexInRange(unpurgedBlocks, first, last)) return;
+      await (kind === 'hour' ? this.#buildHour(view, source, missing) : this.#buildWindow(view, source, missing));
+    });
+  }
+
   async #buildWindow(view: ReadView, source: OrderedLog, missing: MissingEdgeTable): Promise<void> {
     const { first, last } = missing;
-    const cache = this.#views.resources.getCaches().edgeTables;
-    const joiner = new WindowJoiner({ view, order: [source], cache, limiter: unlimited });
+    const joiner = this.#createJoiner(view, source);
     const window = findWindowOf(source.windows, first);
     const range = window && { source, window, first, last };
     const tables = range === undefined ? [] : await joiner.joinWindow(range, allTime);

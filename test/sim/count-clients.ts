@@ -138,12 +138,15 @@ export class CountClients {
     const { statistics } = target.store;
     const steps = createSingleStep(0, 2 * epochMs);
     const map = await awaitResponse(target, statistics.readCallRows('stale', steps.time));
-    const rates = await awaitResponse(target, statistics.computeCallRates('stale', steps, serviceGrouping));
-    if (map === null || rates === null) return null;
-    const { series, counted, summarisedFrom } = rates.result;
-    if (map.applied !== rates.applied || counted !== 'all' || summarisedFrom !== null) return true;
+    const all = await awaitResponse(
+      target,
+      statistics.computeHistogram('stale', steps, { kind: 'some', spans: everySpan }),
+    );
+    if (map === null || all === null) return null;
+    const { counts, counted, searchedTo } = all.result;
+    if (map.applied !== all.applied || counted !== 'all' || searchedTo !== null) return true;
     const actual = sumCounts(map.result.rows.map(({ count }) => count));
-    const expected = sumCounts(series.flatMap(({ calls }) => calls));
+    const expected = sumCounts(counts);
     if (actual !== expected || map.result.isTruncated === true)
       reportViolation(`Q11: the service map of ${target.id} counts ${actual} spans, but its rollups ${expected}`);
     return true;

@@ -3,9 +3,10 @@
  * within a few minutes, including late spans and spans in the first nanosecond of a minute, and tracks the committed entries
  * that contain them. It finds spans by scanning payloads for their IDs, and shares no code with what it checks.
  */
+import { spanKind } from '../../src/otlp/constants.ts';
 import type { Entry } from '../../src/raft/types.ts';
 import { decodeTrim } from '../../src/store/log/trim-record.ts';
-import { bytesField, fixed64Field, messageField } from '../support/protobuf-writer.ts';
+import { bytesField, fixed64Field, messageField, varintField } from '../support/protobuf-writer.ts';
 import { encodeAttribute } from '../support/shop-model.ts';
 import { epochMs } from './platform/clock.ts';
 import type { SimRandom } from './platform/random.ts';
@@ -129,6 +130,7 @@ export class CountedSpans {
         bytesField(2, toSpanId(this.#spans.length)),
         bytesField(4, toSpanId(parent)),
         bytesField(5, `name ${name}`),
+        varintField(6, spanKind.server),
         fixed64Field(7, startNs),
         fixed64Field(8, startNs + 1_000n),
         encodeAttribute(9, serviceAttribute, service),

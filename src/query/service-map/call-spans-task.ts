@@ -7,7 +7,7 @@ import { growArray } from '../../store/blocks/grow-array.ts';
 import type { BlockMarks } from '../../store/index/duplicate-marks.ts';
 import { PackedBlock } from '../../store/packs/packed-block.ts';
 import type { Pack } from '../../store/packs/pack.ts';
-import { defineClassColumn } from '../../store/segments/class-column.ts';
+import { type ClassColumn, defineClassColumn } from '../../store/segments/class-column.ts';
 import { listDurations, listStarts, scopeColumn, spanIdColumn } from '../../store/segments/columns.ts';
 import type { SegmentReader } from '../../store/segments/segment.ts';
 import { ByteWriter } from '../../store/varint.ts';
@@ -89,8 +89,8 @@ class CallSpanReader {
   count = 0;
   readonly #offset: number;
   readonly #traces: FingerprintTable | 'all';
-  #words = new Int32Array(spanWords.count * 256);
-  #numbers = new Float64Array(spanNumbers.count * 256);
+  #words = new Int32Array(0);
+  #numbers = new Float64Array(0);
   readonly #traceIds = new ByteWriter();
   readonly #fingerprints: number[] = [];
   #oldestOriginal = Infinity;
@@ -112,22 +112,25 @@ class CallSpanReader {
     const { scopes } = yield* reader.read(scopeColumn);
     const words = this.#words;
     const roleTable = this.#roleTable;
-    for (const spec of [roleColumn, fullRoleColumn]) {
-      const isPending = (span: number): boolean =>
-        spec === roleColumn ||
-        (roleTable.roles[words[spanWords.count * (first + span) + spanWords.role] as number] as SpanRole).needsFallback;
-      if (!slots.some((_, span) => isPending(span))) return;
-      const classes = yield* spec.build(pack, reader);
+    /** Returns the spans whose role needs the fallback attributes. */
+    const setRoles = (classes: ClassColumn, spans: readonly number[]): number[] => {
       const classRoles = new Int32Array(classes.classCount).fill(-1);
-      const setRole = (span: number): void => {
+      const pending: number[] = [];
+      for (const span of spans) {
         const spanClass = classes.codes[slots[span] as number] as number;
         if (classRoles[spanClass] === -1) classRoles[spanClass] = roleTable.add(scopes, classes, spanClass);
-        words[spanWords.count * (first + span) + spanWords.role] = classRoles[spanClass] as number;
-      };
-      for (let span = 0; span < slots.length; span += 1) {
-        if (span % rowsPerYield === 0) yield;
-        if (isPending(span)) setRole(span);
+        const role = classRoles[spanClass] as number;
+        words[spanWords.count * (first + span) + spanWords.role] = role;
+        if ((roleTable.roles[role] as SpanRole).needsFallback) pending.push(span);
       }
+      return pending;
+    };
+    let pending = slots.map((_, span) => span);
+    for (const column of [roleColumn, fullRoleColumn]) {
+      if (pending.length === 0) return;
+      const pendingSlots = pending.map((span) => slots[span] as number);
+      pending = setRoles(yield* column.buildFor(pack, pendingSlots), pending);
+      yield;
     }
   }
 
@@ -139,9 +142,9 @@ class CallSpanReader {
     const { ticks, fractionsNs } = listStarts(pack);
     const durationsNs = listDurations(pack);
     const traceNumbers = this.#addTraces(pack);
-    while (this.#numbers.length < spanNumbers.count * (this.count + rowCount)) {
-      this.#words = growArray(this.#words);
-      this.#numbers = growArray(this.#numbers);
+    if (this.#numbers.length < spanNumbers.count * (this.count + rowCount)) {
+      this.#words = growArray(this.#words, spanWords.count * (2 * this.count + rowCount));
+      this.#numbers = growArray(this.#numbers, spanNumbers.count * (2 * this.count + rowCount));
     }
     const words = this.#words;
     const numbers = this.#numbers;

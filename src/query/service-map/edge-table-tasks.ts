@@ -80,8 +80,6 @@ class TableJoin {
   readonly #hasDurations: boolean[] = [];
   readonly #from: ReturnType<typeof splitTime>;
   readonly #to: ReturnType<typeof splitTime>;
-  /** Reused for each span. */
-  readonly #duration = { longestNs: 0, buckets: [0], counts: [0] };
 
   constructor(input: EdgeTableInput) {
     this.#input = input;
@@ -141,14 +139,9 @@ class TableJoin {
 
   #addRow(period: PeriodSum, label: number, count: 1 | -1, durationNs: number): void {
     const row = period.getRow(label);
-    row.count += count;
-    if (count > 0) row.firstMinute = period.minute;
-    if (this.#hasDurations[label] !== true) return;
-    const duration = this.#duration;
-    duration.longestNs = count > 0 ? durationNs : 0;
-    duration.buckets[0] = toFineBucket(durationNs);
-    duration.counts[0] = count;
-    row.durations.add(duration);
+    const hasDuration = this.#hasDurations[label] === true;
+    row.add(count, count > 0 ? period.minute : Infinity, count > 0 && hasDuration ? durationNs : 0);
+    if (hasDuration) row.addBucket(toFineBucket(durationNs), count);
   }
 
   /** Returns the label number of each span in the join of the entries up to `position`, or `noLabel`. */

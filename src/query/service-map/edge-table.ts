@@ -23,7 +23,7 @@ import { CorruptionError } from '../../store/storage-errors.ts';
 import { ByteWriter, VarintReader } from '../../store/varint.ts';
 import type { TimeRangeNs } from '../time/time-range.ts';
 import type { CallLabels } from './call-labels.ts';
-import { noDurations, PeerLimiter } from './call-rows.ts';
+import { PeerLimiter } from './call-rows.ts';
 
 export interface TableLabels extends CallLabels {
   /** The span has no parent ID, but shares its ID with its caller's span. It is a root to a client that cannot see that. */
@@ -64,16 +64,57 @@ export function getPeriodTime({ minute, minOffsetNs, maxOffsetNs }: EdgePeriod):
   return { fromNs: startNs + BigInt(minOffsetNs), toNs: startNs + BigInt(maxOffsetNs) };
 }
 
-export class RowSum {
+/** The sum of rows that have the same labels. */
+export abstract class RowSum {
   count = 0;
   /** The first minute in which spans were added. */
   firstMinute = Infinity;
-  readonly durations = new HistogramAccumulator();
+  longestNs = 0;
 
-  add(count: number, firstMinute: number, durations: DurationHistogram): void {
+  add(count: number, firstMinute: number, longestNs: number): void {
     this.count += count;
     if (firstMinute < this.firstMinute) this.firstMinute = firstMinute;
-    if (durations !== noDurations) this.durations.add(durations);
+    if (longestNs > this.longestNs) this.longestNs = longestNs;
+  }
+
+  abstract addBucket(bucket: number, count: number): void;
+}
+
+/** The input of `SparseRowSum.durations.add`, which is reused to avoid an allocation per span. */
+const singleBucket = { longestNs: 0, buckets: [0], counts: [0] };
+
+/** For the many rows of a table, most of which have few buckets. */
+class SparseRowSum extends RowSum {
+  readonly durations = new HistogramAccumulator();
+
+  addBucket(bucket: number, count: number): void {
+    singleBucket.buckets[0] = bucket;
+    singleBucket.counts[0] = count;
+    this.durations.add(singleBucket);
+  }
+}
+
+const bucketsPerChunk = 64;
+
+/** For the totals of a query, to which every period adds. */
+export class DenseRowSum extends RowSum {
+  readonly #chunks: (Float64Array | undefined)[] = [];
+
+  addBucket(bucket: number, count: number): void {
+    const chunk = (this.#chunks[Math.floor(bucket / bucketsPerChunk)] ??= new Float64Array(bucketsPerChunk));
+    chunk[bucket % bucketsPerChunk] = (chunk[bucket % bucketsPerChunk] as number) + count;
+  }
+
+  toHistogram(): DurationHistogram {
+    const buckets: number[] = [];
+    const counts: number[] = [];
+    for (const [position, chunk = []] of this.#chunks.entries())
+      for (let offset = 0; offset < chunk.length; offset += 1) {
+        if (chunk[offset] === 0) continue;
+        buckets.push(bucketsPerChunk * position + offset);
+        counts.push(chunk[offset] as number);
+      }
+    return { longestNs: this.longestNs, buckets, counts };
   }
 }
 
@@ -88,29 +129,19 @@ export function addPeriodRows({ minute, rows }: EdgePeriod, getSum: (label: numb
     const sum = getSum(reader.readVarint());
     const minuteOffset = reader.readSigned();
     const count = reader.readSigned();
-    sum.add(count, minuteOffset < 0 ? Infinity : minute + minuteOffset, readHistogram(reader));
+    sum.add(count, minuteOffset < 0 ? Infinity : minute + minuteOffset, 1_000 * reader.readSigned());
+    for (let remaining = reader.readVarint(), bucket = 0; remaining > 0 && reader.isValid; remaining -= 1)
+      sum.addBucket((bucket += reader.readVarint()), reader.readSigned());
   }
   if (!reader.isValid) throw new CorruptionError(location, 'a row is truncated');
-}
-
-function readHistogram(reader: VarintReader): DurationHistogram {
-  const longestNs = 1_000 * reader.readSigned();
-  const bucketCount = reader.readVarint();
-  if (bucketCount === 0 && longestNs === 0) return noDurations;
-  const buckets: number[] = [];
-  const counts: number[] = [];
-  for (let bucket = 0; buckets.length < bucketCount && reader.isValid;) {
-    buckets.push((bucket += reader.readVarint()));
-    counts.push(reader.readSigned());
-  }
-  return { longestNs, buckets, counts };
 }
 
 /** Keeps a duration within the range of `writeSigned`. That is 71 years. */
 const maxDurationUs = 2 ** 51;
 
-function writeRow(writer: ByteWriter, label: number, minute: number, { count, firstMinute, durations }: RowSum): void {
-  const { longestNs, buckets, counts } = durations;
+function writeRow(writer: ByteWriter, label: number, minute: number, row: SparseRowSum): void {
+  const { count, firstMinute, longestNs } = row;
+  const { buckets, counts } = row.durations;
   let bucketCount = 0;
   for (const bucketSize of counts) if (bucketSize !== 0) bucketCount += 1;
   // Even if the counts cancel out, the added span may be the longest.
@@ -153,7 +184,7 @@ export class PeriodSum implements PeriodBounds {
   maxOffsetNs = -Infinity;
   first = Infinity;
   last = -Infinity;
-  readonly rows = new Map<number, RowSum>();
+  readonly rows = new Map<number, SparseRowSum>();
 
   constructor(minute: number) {
     this.minute = minute;
@@ -169,9 +200,9 @@ export class PeriodSum implements PeriodBounds {
     if (last > this.last) this.last = last;
   }
 
-  getRow(label: number): RowSum {
+  getRow(label: number): SparseRowSum {
     let row = this.rows.get(label);
-    if (row === undefined) this.rows.set(label, (row = new RowSum()));
+    if (row === undefined) this.rows.set(label, (row = new SparseRowSum()));
     return row;
   }
 }
@@ -258,9 +289,12 @@ export class EdgeTableWriter {
 
 const labelsPerYield = 256;
 
-function mergeRows({ minute, rows }: PeriodSum, labelNumbers: readonly number[]): ReadonlyMap<number, RowSum> {
+function mergeRows({ minute, rows }: PeriodSum, labelNumbers: readonly number[]): PeriodSum['rows'] {
   const merged = new PeriodSum(minute);
-  for (const [label, { count, firstMinute, durations }] of rows)
-    merged.getRow(labelNumbers[label] as number).add(count, firstMinute, durations);
+  for (const [label, { count, firstMinute, longestNs, durations }] of rows) {
+    const row = merged.getRow(labelNumbers[label] as number);
+    row.add(count, firstMinute, longestNs);
+    row.durations.add(durations);
+  }
   return merged.rows;
 }

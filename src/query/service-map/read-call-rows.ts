@@ -23,10 +23,10 @@ import { createMapTimeoutError, type OrderedLog, orderLogs, type WindowRange } f
 import {
   addPeriodRows,
   decodeEdgeTable,
+  DenseRowSum,
   type EdgePeriod,
   type EdgeTable,
   getPeriodTime,
-  RowSum,
   type TableLabels,
 } from './edge-table.ts';
 import { WindowJoiner, type WindowJoinerOptions } from './window-joiner.ts';
@@ -66,7 +66,7 @@ class CallRowReader {
   /** Joins only the visible spans. */
   readonly #restrictedJoiner: WindowJoiner;
   /** By the JSON of the labels. */
-  readonly #pending = new Map<string, RowSum>();
+  readonly #pending = new Map<string, DenseRowSum>();
   readonly #sum = new CallRowSum();
   /** The stored tables that `#isAmbiguous` has rejected. */
   readonly #ambiguousTables = new Set<StoredEdgeTable>();
@@ -174,9 +174,9 @@ class CallRowReader {
   /** Adds the periods that lie wholly in `time`. */
   *#addPeriods({ labels, caveats, periods }: EdgeTable, time: TimeRangeNs): Generator<void, void, void> {
     const { visibility } = this.#view;
-    const sums: RowSum[] = [];
-    const getSum = (label: number): RowSum =>
-      (sums[label] ??= this.#pending.getOrInsertComputed(labels[label] as string, () => new RowSum()));
+    const sums: DenseRowSum[] = [];
+    const getSum = (label: number): DenseRowSum =>
+      (sums[label] ??= this.#pending.getOrInsertComputed(labels[label] as string, () => new DenseRowSum()));
     const selected = periods.filter((period) => comparePeriod(period, time) === 'inside');
     for (const period of selected) {
       addPeriodRows(period, getSum);
@@ -188,18 +188,18 @@ class CallRowReader {
   }
 
   *#flush(): Generator<void, void, void> {
-    for (const [json, { count, firstMinute, durations }] of this.#pending) {
+    for (const [json, row] of this.#pending) {
       const { isSharedRoot, ...stored } = JSON.parse(json) as TableLabels;
       const labels = restrictCallLabels(stored, this.#view.visibility);
       if (labels === null) continue;
       const isRoot = isSharedRoot === true && labels.origin === 'orphan';
       this.#sum.add({
         labels: isRoot ? { ...labels, origin: 'root' } : labels,
-        count,
+        count: row.count,
         // The durations may have been recorded only because of a hidden span.
-        durations: hasDurations(labels) ? durations : noDurations,
+        durations: hasDurations(labels) ? row.toHistogram() : noDurations,
       });
-      this.#firstMinute = Math.min(this.#firstMinute, firstMinute);
+      this.#firstMinute = Math.min(this.#firstMinute, row.firstMinute);
       yield;
     }
     this.#pending.clear();

@@ -6,7 +6,7 @@ import { asIndex } from '../../raft/types.ts';
 import { isValidAtBase } from '../../store/index/edge-table-store.ts';
 import type { ReadView } from '../read-view.ts';
 import { estimateBlockBytes } from '../scan/candidate-blocks.ts';
-import type { TimeRangeNs } from '../time/time-range.ts';
+import { allTime, type TimeRangeNs } from '../time/time-range.ts';
 import { type JoinedTable, joinEntries, type LogOrder, type OrderedLog, type WindowRange } from './edge-join.ts';
 
 /** The tables of the first entries of each window. The owner must discard the cache after each deletion. */
@@ -16,9 +16,11 @@ export class EdgeTableCache extends BoundedCache<string, readonly JoinedTable[]>
   }
 }
 
-/** Each query adds a table for the entries that the open window has gained. At this number, the window is joined again. */
-const maxTablesPerWindow = 32;
+/** Each query adds a small table for the new entries of the open window. At this number, they are joined again as one. */
+const maxSmallTables = 16;
 const tableOverheadBytes = 512;
+
+const estimateBytes = (range: WindowRange): number => (range.last - range.first + 1) * estimateBlockBytes(range);
 
 export interface WindowJoinerOptions {
   readonly view: ReadView;
@@ -45,7 +47,9 @@ export class WindowJoiner {
     const cached = cache.get(key) ?? [];
     const end = cached.findIndex((table) => table.last > range.last || !isValidAtBase(table, base));
     const tables = cached.slice(0, end < 0 ? cached.length : end);
-    if (tables.length >= maxTablesPerWindow + this.#countSlices(range)) tables.length = 0;
+    const largeCount =
+      1 + tables.findLastIndex((table) => 2 * estimateBytes({ ...range, ...table }) >= limits.mapSliceBytes);
+    if (tables.length - largeCount >= maxSmallTables && tables.at(-1)?.last !== range.last) tables.length = largeCount;
     const first = asIndex((tables.at(-1)?.last ?? range.first - 1) + 1);
     for await (const table of this.joinSlices({ ...range, first }, time)) {
       tables.push(table);
@@ -54,6 +58,12 @@ export class WindowJoiner {
       if (tables.every(({ isFinal }) => isFinal)) cache.set(key, [...tables], size);
     }
     return tables;
+  }
+
+  /** Joins the first entries of a window ahead of a query, unless they are cached. */
+  async prepare(range: WindowRange): Promise<void> {
+    const cachedThrough = this.#options.cache.get(this.#toKey(range))?.at(-1)?.last ?? 0;
+    if (cachedThrough < range.last) await this.joinWindow(range, allTime);
   }
 
   /** Call this once the window's table has been stored. */
@@ -68,14 +78,12 @@ export class WindowJoiner {
     return `${log.name} ${state} ${first} ${view.visibility.cacheKey}`;
   }
 
-  #countSlices(range: WindowRange): number {
-    return Math.ceil(((range.last - range.first + 1) * estimateBlockBytes(range)) / limits.mapSliceBytes);
-  }
-
   /** Yields tables that together cover the range, without using the cache. */
   async *joinSlices(range: WindowRange, time: TimeRangeNs): AsyncGenerator<JoinedTable, void, void> {
     const { view, order, limiter } = this.#options;
-    const entriesPerSlice = Math.ceil((range.last - range.first + 1) / Math.max(1, this.#countSlices(range)));
+    const entriesPerSlice = Math.ceil(
+      (range.last - range.first + 1) / Math.max(1, Math.round(estimateBytes(range) / limits.mapSliceBytes)),
+    );
     for (let first = range.first; first <= range.last; first = asIndex(first + entriesPerSlice)) {
       const slice = { ...range, first, last: asIndex(Math.min(range.last, first + entriesPerSlice - 1)) };
       this.joinCount += 1;

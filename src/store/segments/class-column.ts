@@ -75,7 +75,12 @@ export const mergeProjections = (projections: readonly SpanProjection[]): Requir
 export const listProjectedKeys = ({ attributeKeys = [], readsFallbackAddress }: SpanProjection): readonly string[] =>
   readsFallbackAddress === true ? [...new Set([...attributeKeys, ...fallbackAddressKeys])] : attributeKeys;
 
-export function defineClassColumn(projection: SpanProjection): ColumnSpec<ClassColumn> {
+export interface ClassColumnSpec extends ColumnSpec<ClassColumn> {
+  /** Like `build`, but cheaper if few slots are needed. The codes of all others are meaningless, so it must not be cached. */
+  readonly buildFor: (pack: Pack, slots: readonly number[]) => Generator<void, ClassColumn, void>;
+}
+
+export function defineClassColumn(projection: SpanProjection): ClassColumnSpec {
   const normalized = mergeProjections([projection]);
   const keys = listStoredKeys(listProjectedKeys(normalized));
   const isSelected = (column: PackColumn): boolean =>
@@ -86,6 +91,7 @@ export function defineClassColumn(projection: SpanProjection): ColumnSpec<ClassC
   return {
     key: `class ${JSON.stringify(normalized)}`,
     build: (pack) => buildClassColumn(pack, isSelected, normalized.readsRoot),
+    buildFor: (pack, slots) => buildClassColumn(pack, isSelected, normalized.readsRoot, slots),
   };
 }
 
@@ -94,9 +100,10 @@ export function* buildClassColumn(
   pack: Pack,
   isSelected: (column: PackColumn) => boolean,
   readsRoot: boolean,
+  slots?: readonly number[],
 ): Generator<void, ClassColumn, void> {
   const trie = new ClassTrie(pack, isSelected);
-  yield* trie.addShapes();
+  yield* slots === undefined ? trie.addShapes() : trie.addSlots(slots);
   if (readsRoot) trie.splitRoots();
   return yield* trie.toColumn();
 }
@@ -167,7 +174,15 @@ class ClassTrie {
     this.#slotNodes = new Int32Array(shapeFirstSlot[shapeCount] as number);
   }
 
-  *addShapes(): Generator<void, void, void> {
+  /** Leaves all other slots at node 0. */
+  *addSlots(slots: readonly number[]): Generator<void, void, void> {
+    const isNeeded = new Uint8Array(this.#slotNodes.length);
+    for (const slot of slots) isNeeded[slot] = 1;
+    yield* this.addShapes((firstSlot, slotEnd) => isNeeded.subarray(firstSlot, slotEnd).includes(1));
+    for (let slot = 0; slot < isNeeded.length; slot += 1) if (isNeeded[slot] === 0) this.#slotNodes[slot] = 0;
+  }
+
+  *addShapes(includes?: (firstSlot: number, slotEnd: number) => boolean): Generator<void, void, void> {
     const { shapeFirstStep, shapeFirstSlot } = this.#pack.shapes;
     const steps = this.#selectedSteps;
     for (let shape = 0, end = 0, nextYieldSlot = workPerYield; end < steps.length;) {
@@ -175,7 +190,8 @@ class ClassTrie {
       while ((shapeFirstStep[shape + 1] as number) <= (steps[start] as number)) shape += 1;
       end += 1;
       while (end < steps.length && (steps[end] as number) < (shapeFirstStep[shape + 1] as number)) end += 1;
-      this.#addShape(shape, start, end);
+      if (includes?.(shapeFirstSlot[shape] as number, shapeFirstSlot[shape + 1] as number) !== false)
+        this.#addShape(shape, start, end);
       if ((shapeFirstSlot[shape + 1] as number) < nextYieldSlot) continue;
       nextYieldSlot = (shapeFirstSlot[shape + 1] as number) + workPerYield;
       yield;

@@ -76,6 +76,14 @@ test('a query of the open window joins only the entries that are new', async () 
   expect((await calls.check()).joined).toBe(0);
 });
 
+test('the background job joins the open window in slices, so that a query need not', async () => {
+  overrideLimits({ mapSliceBytes: 2_000 });
+  const calls = await CallCluster.launch([{ tuning: { indexFlushEntries: 1_000, packEntriesMax: 2 } }]);
+  for (let trace = 1; trace <= 40; trace += 1) for (const span of createCall(trace)) await calls.send([span]);
+  await calls.cluster.runFor(3_000);
+  expect((await calls.check()).joined).toBeLessThanOrEqual(1);
+});
+
 test('a purge erases the names of a trace from the tables of all its windows and hours', async () => {
   const calls = await CallCluster.launch([settings]);
   const { cluster, node } = calls;
