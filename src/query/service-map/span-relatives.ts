@@ -3,7 +3,8 @@ import { spanIdBytes } from '../../otlp/constants.ts';
 import { isRecordScope } from '../../otlp/logs/stored-record.ts';
 import { readTenant } from '../../otlp/provenance.ts';
 import { readSpanPeer } from '../../otlp/span-peer.ts';
-import { formatVersionId } from '../../otlp/span-versions.ts';
+import type { SpanFields } from '../../otlp/span-fields.ts';
+import { formatVersionId, formatVersionOrigin } from '../../otlp/span-versions.ts';
 import type { BlockScope } from '../../store/blocks/scope-table.ts';
 import { toDataView } from '../../store/record.ts';
 import { isLinkedScope, linkScope, noRelatives, type RelativeServices } from '../filter/linked-scope.ts';
@@ -12,13 +13,17 @@ import { type SpanSlice, visitEachSpan } from '../spans/span-slice.ts';
 import { toJoinRole } from './call-labels.ts';
 import { type JoinedLinks, type JoinRole, SpanJoin } from './span-join.ts';
 
-type Origin = Pick<JoinRole, 'tenant' | 'service'>;
+/** A tenant and service, with the roles of its spans. */
+interface Source extends Pick<JoinRole, 'tenant' | 'service'> {
+  readonly roles: Map<string, JoinRole>;
+}
 
-const readOrigin = (scope: BlockScope): Origin => ({ tenant: readTenant(scope), service: decodeServiceName(scope) });
-
+/** Links one trace at a time. All traces share one join, because a new one allocates a megabyte. */
 export class SpanLinker {
-  /** The traces of a query share most of their scopes. */
-  readonly #origins = new WeakMap<BlockScope, Origin>();
+  readonly #roles: JoinRole[] = [];
+  readonly #sourcesByOrigin = new Map<string, Source>();
+  readonly #sourcesByScope = new WeakMap<BlockScope, Source>();
+  readonly #spanJoin = new SpanJoin(this.#roles);
 
   /** Returns the spans in the same order, each with a `LinkedScope`. They must be the distinct spans of one trace. */
   *link(spans: readonly SpanSlice[]): Generator<void, readonly SpanSlice[], void> {
@@ -31,22 +36,36 @@ export class SpanLinker {
   }
 
   *#join(spans: readonly SpanSlice[]): Generator<void, Map<SpanSlice, RelativeServices>, void> {
-    // Each span has a role of its own, so the join takes none for a copy of another.
-    const roles: JoinRole[] = [];
-    const join = new SpanJoin(roles);
+    const join = this.#spanJoin;
+    // An earlier job may have been abandoned.
+    join.size = 0;
     yield* visitEachSpan(spans, (scope, bytes, fields) => {
       const { spanIdOffset, parentSpanIdOffset, parentSpanIdLength, startLow, durationNs } = fields;
-      const origin = this.#origins.getOrInsertComputed(scope, readOrigin);
-      const role = toJoinRole(roles.length, { ...origin, peer: readSpanPeer(bytes, fields) }, fields.kind);
-      roles.push(role);
       const hasParent = parentSpanIdLength === spanIdBytes && !fields.isRoot(bytes);
       join.add(toDataView(bytes), spanIdOffset, hasParent ? parentSpanIdOffset : spanIdOffset);
-      join.setDetails(role, startLow, durationNs, true);
+      join.setDetails(this.#getRole(scope, bytes, fields), startLow, durationNs, true);
     });
     const relatives = new Map<SpanSlice, RelativeServices>();
-    yield* join.join(({ id }, _, links) => relatives.set(spans[id] as SpanSlice, toRelatives(links)));
+    yield* join.join((_role, _durationNs, links, row) => relatives.set(spans[row] as SpanSlice, toRelatives(links)));
     return relatives;
   }
+
+  /** Spans that the join takes for copies have the same role, IDs and times, so they are versions of one span. */
+  #getRole(scope: BlockScope, bytes: Buffer, fields: SpanFields): JoinRole {
+    const { tenant, service, roles } = this.#sourcesByScope.getOrInsertComputed(scope, this.#findSource);
+    const role = toJoinRole(this.#roles.length, { tenant, service, peer: readSpanPeer(bytes, fields) }, fields.kind);
+    return roles.getOrInsertComputed(`${fields.kind} ${role.part}`, () => {
+      this.#roles.push(role);
+      return role;
+    });
+  }
+
+  readonly #findSource = (scope: BlockScope): Source =>
+    this.#sourcesByOrigin.getOrInsertComputed(formatVersionOrigin(scope), () => ({
+      tenant: readTenant(scope),
+      service: decodeServiceName(scope),
+      roles: new Map(),
+    }));
 }
 
 function toRelatives({ parent, isAnswer, callees }: JoinedLinks<JoinRole>): RelativeServices {
