@@ -86,9 +86,11 @@ export function MapGraph({
   const neighbors = new Set(map.edges.filter(isHighlighted).flatMap(({ from, to }) => [from, to]));
   const maxCalls = Math.max(1, ...map.edges.map(({ calls }) => calls));
   const [minWidth, maxWidth] = lineWidths[map.isDetailed ? 'detailed' : 'dense'];
-  // A failing edge must stand out, however few calls it has.
-  const getLineWidth = (edge: PlacedEdge): number =>
-    minWidth + (maxWidth - minWidth) * Math.max(Math.sqrt(edge.calls / maxCalls), getEdgeSeverity(edge));
+  const getLineWidth = (edge: PlacedEdge): number => {
+    // Among hundreds of lines, a failing edge must stand out, however few calls it has.
+    const minShare = map.isDetailed ? 0 : getEdgeSeverity(edge);
+    return minWidth + (maxWidth - minWidth) * Math.max(minShare, Math.sqrt(edge.calls / maxCalls));
+  };
   const worstEdge = findWorstEdge(map.edges);
   const selectedName = selection !== null && 'name' in selection ? selection.name : null;
   const selectedEdgeKey = selection !== null && 'from' in selection ? getEdgeKey(selection) : null;
