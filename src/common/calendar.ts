@@ -53,6 +53,8 @@ export const rangeNames = Object.keys(namedRanges) as [RangeName, ...RangeName[]
 
 export const isRangeName = (text: string): text is RangeName => Object.hasOwn(namedRanges, text);
 
+export const getRangeUnit = (name: RangeName): CalendarStep['unit'] => namedRanges[name][0];
+
 /** The end is exclusive. The current day, week or month ends now, so that its rates are not diluted by the future. */
 export function resolveNamedRange(name: RangeName, timeZone: string, nowMs: number): { fromMs: number; toMs: number } {
   const [unit, offset] = namedRanges[name];

@@ -16,6 +16,15 @@ const tenants = ['elm', 'oak', 'kestrel', 'a "b" \\ c'];
 /** The spans start in the sixth minute of a ten-minute range. */
 const fromMs = (Math.floor(Date.now() / minuteMs) - 15) * minuteMs;
 const range = `from=${fromMs}&to=${fromMs + 10 * minuteMs}&step=1m`;
+/** When each sale ends, and its cents. In Berlin, the second and the fourth are just after midnight on the first day of a month. */
+const sales = [
+  ['2025-10-31T12:00Z', 1],
+  ['2025-10-31T23:30Z', 20],
+  ['2025-11-15T12:00Z', 300],
+  ['2025-11-30T23:30Z', 4_000],
+  ['2025-12-31T12:00Z', 50_000],
+] as const;
+const december = `from=${Date.parse('2025-11-30T23:00Z')}&to=${Date.parse('2025-12-31T23:00Z')}`;
 let node: TestNode;
 let browser: TestBrowser;
 
@@ -35,6 +44,14 @@ beforeAll(async () => {
     for (let remaining = 12 * (4 - index); remaining > 0; remaining -= 1)
       shop.encodeTrace(createOffersCall(tenant), fromMs + 5.5 * minuteMs, spans);
   shop.encodeTrace(createOffersCall('elm'), fromMs - 4.5 * minuteMs, spans);
+  for (const [time, cents] of sales) {
+    const attributes = { cents, price: '19.90', release: '1.10' };
+    shop.encodeTrace(
+      { service: 'till', name: 'sell', kind: 2, selfMs: 1, calls: [], attributes },
+      Date.parse(time),
+      spans,
+    );
+  }
   await exportSpans(node.url, spans);
 });
 afterAll(() => tearDown(browser, node));
@@ -70,6 +87,12 @@ async function pointAt(page: Page, x: number, y: number): Promise<void> {
 
 const getParameters = (page: Page) => Object.fromEntries(new URL(withoutTimeZone(page.url())).searchParams);
 
+async function download(page: Page, menu: string, item: string): Promise<Buffer> {
+  await page.locator('summary', { hasText: menu }).click();
+  const [file] = await Promise.all([page.waitForEvent('download'), page.getByRole('button', { name: item }).click()]);
+  return readFile(await file.path());
+}
+
 test('builds a query from suggestions, compares it, restores it from the URL and downloads it', async () => {
   const page = await browser.open(`${node.url}/ui/explore?${range}&limit=3`);
   await page.getByRole('combobox', { name: 'Measure' }).fill('cents');
@@ -82,11 +105,8 @@ test('builds a query from suggestions, compares it, restores it from the URL and
   await page.reload();
   await page.getByRole('row', { name: /^elm 12,000 \+4,700% from 250/ }).waitFor();
   await page.getByRole('row', { name: /^oak 9,000 new/ }).waitFor();
-  const [download] = await Promise.all([page.waitForEvent('download'), page.getByText('Download CSV').click()]);
-  expect(await readFile(await download.path(), 'utf8')).toMatch(/elm,.*12000/);
-  const [sheet] = await Promise.all([page.waitForEvent('download'), page.getByText('Download for Excel').click()]);
-  expect(sheet.suggestedFilename()).toMatch(/\.xlsx$/);
-  expect(await readSheet(await readFile(await sheet.path()))).toContainEqual(expect.arrayContaining(['elm', 12_000]));
+  expect(String(await download(page, 'Download', 'Totals as CSV'))).toMatch(/elm,.*12000/);
+  expect(await readSheet(await download(page, 'Download', 'Totals for Excel'))).toContainEqual(['elm', 12_000]);
   await page.getByRole('combobox', { name: 'Measure' }).click();
   expect(await findAccessibilityViolations(page)).toEqual([]);
   await page.close();
@@ -180,8 +200,8 @@ test('saves a chart, downloads its series, and keeps its time range on other pag
   await page.getByLabel('Name', { exact: true }).fill('Offers');
   await page.getByRole('button', { name: 'Save chart' }).click();
   await page.keyboard.press('Escape');
-  const [download] = await Promise.all([page.waitForEvent('download'), page.getByText('Download time series').click()]);
-  expect(await readFile(await download.path(), 'utf8')).toMatch(/^\uFEFFtime,tenant.id,count\r\n[^]*,elm,[^]*,oak,/);
+  const series = String(await download(page, 'Download', 'Time series as CSV'));
+  expect(series).toMatch(/^\uFEFFtime,tenant.id,count\r\n[^]*,elm,[^]*,oak,/);
   const { from, to } = getParameters(page);
   for (const name of ['Services', 'Cluster', 'Explore'])
     await page.getByRole('navigation', { name: 'Main' }).getByText(name).click();
@@ -193,5 +213,71 @@ test('saves a chart, downloads its series, and keeps its time range on other pag
   await page.getByText('Saved', { exact: true }).click();
   await page.getByRole('button', { name: 'Offers', exact: true }).click();
   expect(getParameters(page)).toEqual({ from, to, step: '1m', by: 'tenant.id', limit: '1' });
+  await page.close();
+});
+
+test('a link shows the days of its time zone, compared with the previous month, in a browser in any zone', async () => {
+  const view = `q=service:till&measure=sum(cents)&step=1d&compare=previous&${december}`;
+  const page = await browser.open(
+    `${node.url}/ui/explore?${view}&timeZone=Europe/Berlin`,
+    'light',
+    undefined,
+    'America/New_York',
+  );
+  await page.getByRole('row', { name: /^All matching spans 54,000 \S+ from 320 2/ }).waitFor();
+  await page.getByText('Compared with the period from 2025-11-01 00:00 to 2025-12-01 00:00 (Europe/Berlin)').waitFor();
+  await page.getByText('This link shows times in Europe/Berlin.').waitFor();
+  const sheet = await readSheet(await download(page, 'Download', 'Time series for Excel'));
+  expect([sheet.length, sheet[1], sheet.at(-1)]).toEqual([
+    32,
+    [new Date('2025-12-01Z'), 4_000],
+    [new Date('2025-12-31Z'), 50_000],
+  ]);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
+
+  await page.getByRole('link', { name: 'All matching spans' }).click();
+  await page.getByRole('heading', { name: /^2 traces/ }).waitFor();
+  await page.getByText('2025-12-01 00:29:59').waitFor();
+  await page.locator('summary', { hasText: '(Europe/Berlin)' }).click();
+  await page.getByLabel('Time zone').selectOption('Asia/Kathmandu');
+  await page.getByText('2025-12-01 05:14:59').waitFor();
+  expect(await page.getByRole('listitem').getByRole('link').first().getAttribute('href')).toContain(
+    'timeZone=Asia/Kathmandu',
+  );
+  await page.close();
+});
+
+test('keeps Today across pages, accepts any duration, and discards a rejected entry', async () => {
+  const page = await browser.open(`${node.url}/ui/explore?last=3h`, 'light', undefined, 'America/New_York');
+  await page.getByText('Based on 121 spans').waitFor();
+  expect(page.url()).toContain('timeZone=America/New_York');
+  await page.getByText('Last 3 h').click();
+  await page.getByLabel('From', { exact: true }).fill('2999-01-01T00:00');
+  await page.getByRole('button', { name: 'Apply' }).click();
+  await page.getByText('The start time must be before').waitFor();
+  await page.getByRole('button', { name: 'Today' }).click();
+  await page.locator('summary', { hasText: 'Today' }).click();
+  expect(await page.getByLabel('From', { exact: true }).inputValue()).not.toContain('2999');
+  // Today would end if the test ran across midnight, so it continues in a zone where it is about noon.
+  const hours = 12 - new Date().getUTCHours();
+  const zone = `Etc/GMT${hours > 0 ? '-' : '+'}${Math.abs(hours)}`;
+  await page.goto(`${node.url}/ui/explore?range=today&timeZone=${encodeURIComponent(zone)}`);
+  await page.getByRole('link', { name: 'Traces', exact: true }).click();
+  await page.getByRole('heading', { name: /^121 traces/ }).waitFor();
+  await page.getByRole('link', { name: 'Map', exact: true }).click();
+  await page.locator('summary', { hasText: 'Today' }).waitFor();
+  await page.close();
+});
+
+test('a sheet keeps strings as text, except in a column that is marked as an amount', async () => {
+  const page = await browser.open(`${node.url}/ui/?q=service:till&columns=price,release&${december}`);
+  await page.getByRole('heading', { name: /^2 traces/ }).waitFor();
+  const downloadCells = async () => (await readSheet(await download(page, 'Actions', 'spans for Excel')))[1]?.slice(-2);
+  expect(await downloadCells()).toEqual(['19.90', '1.10']);
+  await page.getByText('Actions', { exact: true }).click();
+  await page.getByLabel('price as an amount').check();
+  expect(await findAccessibilityViolations(page)).toEqual([]);
+  await page.keyboard.press('Escape');
+  expect(await downloadCells()).toEqual([19.9, '1.10']);
   await page.close();
 });

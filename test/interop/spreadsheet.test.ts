@@ -54,7 +54,16 @@ test('every ID, amount and time is unchanged, and no cell is a formula', async (
     values.map(([value], n) => createSpan(`s${n}`, 'pay', getStartMs(n), { value })),
   );
   const output = join(createTestDirectory('spreadsheet'), 'spans.xlsx');
-  const args = ['--columns', 'start,span_id,trace_id,value', '--time-zone', 'Asia/Kolkata', '--output', output];
+  const args = [
+    '--columns',
+    'start,span_id,trace_id,value',
+    '--amounts',
+    'value',
+    '--time-zone',
+    'Asia/Kolkata',
+    '--output',
+    output,
+  ];
   expect(await runCli(['trace', 'export', '--url', node.url, ...args])).toMatchObject({ code: 0 });
   const { stdout } = await promisify(execFile)(python, ['-c', reader, output]);
   expect(JSON.parse(stdout)).toEqual(

@@ -17,8 +17,17 @@ export class TestBrowser {
     return new TestBrowser(await chromium.launch({ executablePath: '/usr/bin/chromium', args: ['--no-sandbox'] }));
   }
 
-  async open(url: string, theme: Theme = 'dark', viewport = { width: 1_280, height: 800 }): Promise<Page> {
-    const page = await this.#browser.newPage({ viewport, colorScheme: theme });
+  async open(
+    url: string,
+    theme: Theme = 'dark',
+    viewport = { width: 1_280, height: 800 },
+    timezoneId?: string,
+  ): Promise<Page> {
+    const page = await this.#browser.newPage({
+      viewport,
+      colorScheme: theme,
+      ...(timezoneId !== undefined && { timezoneId }),
+    });
     page.setDefaultTimeout(30_000);
     page.on('pageerror', (error) => this.pageErrors.push(String(error.stack)));
     page.on('console', (message) => {

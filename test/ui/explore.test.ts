@@ -7,7 +7,7 @@ import { addSpanCondition } from '../../ui/search-box/narrow-query.ts';
 import { getPeriod } from '../../ui/shared/period.ts';
 import { findNearestRow, layOutSeries } from '../../ui/views/explore/chart-series.ts';
 import { convertGroupsLocation, parseExploreQuery } from '../../ui/views/explore/explore-query.ts';
-import { buildExploreRows, getPlottedValues } from '../../ui/views/explore/explore-rows.ts';
+import { buildExploreRows, buildRowLink, getPlottedValues } from '../../ui/views/explore/explore-rows.ts';
 import { type ExploreResult, fetchExploreResult } from '../../ui/views/explore/fetch-result.ts';
 import { formatChange, formatMeasureValue } from '../../ui/views/explore/measure-format.ts';
 
@@ -84,7 +84,12 @@ test.each([
   [{ isComplete: false }, 'unknown'],
   [{ others: createGroup('') }, 'unknown'],
 ])('if the comparison period has %j, a group that it does not list is %s', (overrides, previous) => {
-  const comparison = { label: '', response: createResponse([], overrides) };
+  const comparison = {
+    shift: { unit: 'd', count: 1 } as const,
+    range: { from: 0, to: 1 },
+    response: createResponse([], overrides),
+    hasSameSteps: true,
+  };
   expect(buildExploreRows({ ...createResult(createGroup('a')), comparison })[0]?.previous).toBe(previous);
 });
 
@@ -99,4 +104,9 @@ test('the comparison with last week requests the same range and step, seven days
   const location = parseLocation('/ui/explore?compare=week');
   await fetchExploreResult(parseExploreQuery(location), getPeriod(location), new AbortController(), () => {});
   expect(requests[1]).toMatchObject({ from: '1799395200000000000', to: '1799398830000000000', step: '60s' });
+});
+
+test('a row of a relative period links to the time that it counted', () => {
+  const link = buildRowLink(createResult(), { ...createGroup('a'), query: 'shop=a' });
+  expect(parseLocation(link ?? '').parameters).toEqual({ q: 'shop=a', from: '0000000', to: '3000000000' });
 });

@@ -36,7 +36,7 @@ test('exports one CSV row per trace, and neutralizes spreadsheet formulas', () =
   };
   expect(formatTracesCsv([trace, { ...trace, root: null, columns: {} }], ['tenant.id'], 'UTC').split('\r\n')).toEqual([
     'start,service,operation,duration_ms,spans,errors,trace_id,tenant.id',
-    `2026-12-29T13:52:00.000Z,"'=HYPERLINK(""x"")","GET /a,b",5.24,3,1,a1,acme kestrel`,
+    `2026-12-29T13:52:00.000Z,"'=HYPERLINK(""x"")","GET /a,b",5.24,3,1,a1,"[""acme"",""kestrel""]"`,
     '2026-12-29T13:52:00.000Z,,,0.000009,3,1,a1,',
     '',
   ]);

@@ -4,7 +4,7 @@ import { badRequest } from '../../common/errors.ts';
 import { limits } from '../../common/limits.ts';
 import { Semaphore } from '../../platform/semaphore.ts';
 import { describeColumn } from '../../query/export/column-reader.ts';
-import { TableEncoder } from '../../query/export/table-encoder.ts';
+import { type TableColumn, TableEncoder } from '../../query/export/table-encoder.ts';
 import { maxTimestampNs } from '../../query/time/time-range.ts';
 import type { ApiOptions, QueryDeps } from '../api-options.ts';
 import { noPrices } from '../prices/prices.ts';
@@ -16,6 +16,13 @@ import type { ExportPart, RunQuery } from './export-part.ts';
 import { type ExportFile, sendExport } from './export-response.ts';
 import { GroupExport, listGroupColumns } from './group-export.ts';
 import { listSpanParts } from './span-export.ts';
+
+function describeColumns(names: readonly string[], amounts: readonly string[]): TableColumn[] {
+  const invalid = amounts.find((name) => !names.includes(name) || describeColumn(name).kind !== 'value');
+  if (invalid !== undefined)
+    throw badRequest(`the amount ${JSON.stringify(invalid)} must be an attribute that is also among the columns`);
+  return names.map((name) => (amounts.includes(name) ? { name, kind: 'amount' } : describeColumn(name)));
+}
 
 export async function exportRoutes(
   server: FastifyInstance,
@@ -52,11 +59,13 @@ export async function exportRoutes(
   };
 
   serve(routes.exportSpans, async ({ query, nowMs, request: { query: raw } }, reply) => {
-    const { format, column, consistency, archive } = query;
+    const { format, column, amount, consistency, archive } = query;
     if (format === 'otlp' && column.length > 0)
       throw badRequest('column applies only to CSV and xlsx: omit it, or use format=csv');
+    if (format !== 'xlsx' && amount.length > 0)
+      throw badRequest('amount applies only to xlsx: omit it, or use format=xlsx');
     const report = resolveSelection({ query, raw, nowMs }, { from: 0n, to: maxTimestampNs + 1n });
-    const columns = (column.length > 0 ? column : defaultExportColumns).map(describeColumn);
+    const columns = describeColumns(column.length > 0 ? column : defaultExportColumns, amount);
     const encoder = format === 'otlp' ? null : new TableEncoder(columns, format, report.scope.timeZone);
     const request = { ...report.request, consistency, archive };
     return send(reply, report, {

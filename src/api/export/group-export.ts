@@ -35,7 +35,7 @@ const maxUncountedSteps = 40;
 export const listGroupColumns = ({ stepMs = null, by = [], measures }: MeasureRequest): TableColumn[] => [
   ...(stepMs === null ? [] : [{ name: 'time', kind: 'time' } as const]),
   ...by.map((name) => ({ name, kind: 'label' }) as const),
-  ...measures.map((measure) => ({ name: formatMeasure(measure), kind: 'value' }) as const),
+  ...measures.map((measure) => ({ name: formatMeasure(measure), kind: 'amount' }) as const),
 ];
 
 export class GroupExport {

@@ -46,6 +46,11 @@ export const exportRouteDeclarations = {
         `A column of the table: a grouping key, or one of \`start\`, \`end\`, \`duration\`, \`duration_ms\`, \`failed\`, \`trace_id\`, \`span_id\` and \`parent_span_id\`. Defaults to ${defaultExportColumns.join(', ')}.`,
         (text) => checkSingleKey('column', text),
       ),
+      amount: repeatedField(
+        limits.exportColumnsMax,
+        'A column whose strings, such as `19.90`, become numbers in xlsx. In all other columns, strings stay text.',
+        (text) => checkSingleKey('amount', text),
+      ),
       from: searchRange.from,
       to: timeField('Only spans that started before this time match. By default, there is no upper bound.'),
       ...calendarFields,

@@ -31,7 +31,7 @@ import {
 } from './column-reader.ts';
 import { createPartialSpanSink } from './partial-span-task.ts';
 import type { SpanEncoder } from './span-list.ts';
-import { hasAmount, isFilled, type TableEncoder, type TableRow } from './table-encoder.ts';
+import { isFilled, type TableEncoder, type TableRow } from './table-encoder.ts';
 
 export interface RowRules {
   /** The result of `keepAmountConditions`. */
@@ -42,11 +42,11 @@ export interface RowRules {
 
 const toText = (values: OwnerValues): string => JSON.stringify(values.map(String));
 
-const isSpanAmount = ({ shared, origin, owners = [] }: ColumnValues): boolean =>
-  hasAmount(shared) && (origin === 'own' || origin === 'duration' || (origin === 'inherited' && owners.length === 0));
+const isSpanOrigin = ({ origin, owners = [] }: ColumnValues): boolean =>
+  origin === 'own' || origin === 'duration' || (origin === 'inherited' && owners.length === 0);
 
-const isOverriddenText = (shared: OwnerValues, owned: OwnerValues | undefined): boolean =>
-  owned !== undefined && shared.length > 0 && !hasAmount(shared) && toText(owned) !== toText(shared);
+const isOverridden = (shared: OwnerValues, owned: OwnerValues | undefined): boolean =>
+  owned !== undefined && shared.length > 0 && toText(owned) !== toText(shared);
 
 const describeOmittedNumbers = (column: string): string =>
   `The column ${column} is empty in some rows of spans that have several, so that its sum counts each number once. If it is an identifier, add the column span_id to relate those rows.`;
@@ -125,15 +125,19 @@ export class RowEncoder {
     const hasOwnAmounts = passes(null);
     if (starts.length === 0 && !isMatch && !hasOwnAmounts) return [];
     const [firstStart] = starts;
+    const isAmount = values.map(({ shared }, column) => this.#encoder.hasAmount(shared, column));
     const needsOwnRow =
       firstStart === undefined ||
       (hasOwnAmounts &&
-        values.some(isSpanAmount) &&
-        values.some(({ shared }, column) => isOverriddenText(shared, valuesByOwner[column]?.get(firstStart))));
+        values.some((value, column) => isAmount[column] === true && isSpanOrigin(value)) &&
+        values.some(
+          ({ shared }, column) =>
+            isAmount[column] !== true && isOverridden(shared, valuesByOwner[column]?.get(firstStart)),
+        ));
     return (needsOwnRow ? [-1, ...starts] : starts).map((start, row) =>
       values.map(({ shared, origin, owners: nested = [] }, column) => {
         const owned = valuesByOwner[column]?.get(start);
-        if (origin === 'label' || !hasAmount(shared)) return owned ?? shared;
+        if (origin === 'label' || isAmount[column] !== true) return owned ?? shared;
         if (origin === 'duration') return row === 0 && isMatch ? shared : null;
         const ownCell = row === 0 && hasOwnAmounts ? shared : null;
         const cell = origin === 'inherited' && nested.length > 0 ? (owned ?? null) : ownCell;

@@ -23,7 +23,7 @@ import { compileSelector, type Selector } from '../vector/selector.ts';
 import { bitwiseOr, minimum, rejected, spanHeaderBytes } from '../vector/vector-constants.ts';
 import { selectEqual, selectUndecided, toMask, type Verdicts } from '../vector/verdicts.ts';
 import { CellColumns, type RowSelection } from './cell-columns.ts';
-import { describeColumn, isKeyColumn } from './column-reader.ts';
+import { isKeyColumn } from './column-reader.ts';
 import { RowEncoder } from './row-encoder.ts';
 import type { SpanTraits } from './span-chunk.ts';
 import {
@@ -34,11 +34,11 @@ import {
   spanChunkBytes,
   SpanList,
 } from './span-list.ts';
-import { TableEncoder } from './table-encoder.ts';
+import { type TableColumn, TableEncoder } from './table-encoder.ts';
 
 /** None of the columns is a key of the root span. See `RowRules` for the condition. */
 export interface TableRowParams extends ColumnParams {
-  readonly columns: readonly string[];
+  readonly columns: readonly TableColumn[];
   readonly format: TableFormat;
   readonly timeZone: string;
   readonly condition: PortableCondition;
@@ -76,8 +76,8 @@ class TableRowCollector implements PartCollector<TableRows> {
   constructor(params: TableRowParams, kernel: Kernel) {
     const { columns, format, timeZone, isWidened } = params;
     const condition = fromPortableCondition(params.condition);
-    const encoder = new TableEncoder(columns.map(describeColumn), format, timeZone);
-    this.#names = columns;
+    const encoder = new TableEncoder(columns, format, timeZone);
+    this.#names = columns.map(({ name }) => name);
     this.#list = new SpanList(params.bounds);
     this.#rowEncoder = new RowEncoder(encoder, { condition, isWidened });
     this.#cellColumns = new CellColumns(encoder, kernel);

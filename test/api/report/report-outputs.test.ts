@@ -48,6 +48,8 @@ beforeAll(async () => {
       zip: { stringValue: '01234' },
       price: { stringValue: '19.90' },
       note: { stringValue: '=1+1' },
+      release: { stringValue: '1.10' },
+      items: { intValue: '3' },
     }),
   ]);
 });
@@ -181,9 +183,29 @@ describe.each(['node', 'gateway'] as const)('on a %s', (target) => {
       format: 'xlsx',
       timeZone: 'Europe/Berlin',
     });
-    expect(file.table).toEqual([[new Date('2025-10-26T02:30Z'), '1234567890123456789', '01234', 19.9, '=1+1', false]]);
+    expect(file.table).toEqual([
+      [new Date('2025-10-26T02:30Z'), '1234567890123456789', '01234', '19.90', '=1+1', false],
+    ]);
     expect(file.warnings.map((text) => /column (\w+)/.exec(text)?.[1])).toEqual(['start', 'order', 'zip', 'price']);
-    expect(file.warnings.at(-1)).toContain('trailing zeros');
+    expect(file.warnings.at(-1)).toContain('as an amount');
+  });
+
+  test.each([
+    [[], ['19.90', '19.90', '1.10', 3, 3]],
+    [['price'], [19.9, '19.90', '1.10', 3, 3]],
+    [['root.price'], ['19.90', 19.9, '1.10', 3, 3]],
+  ])('in a sheet with the amounts %j, other values keep their types', async (amount, row) => {
+    const column = ['price', 'root.price', 'release', 'items', 'root.items'];
+    const file = await fetchExport(getUrl(), 'spans', { q: 'service:orders', column, amount, format: 'xlsx' });
+    expect(file.table).toEqual([row]);
+  });
+
+  test.each([
+    { column: 'zip', amount: 'price', format: 'xlsx' },
+    { column: 'trace_id', amount: 'trace_id', format: 'xlsx' },
+    { column: 'price', amount: 'price', format: 'csv' },
+  ])('an amount is rejected where it would have no effect: %j', async (parameters) => {
+    expect((await fetch(buildUrl(getUrl(), 'export/spans', parameters))).status).toBe(400);
   });
 
   test.each([
@@ -273,6 +295,13 @@ describe('over HTTP/1.0', () => {
     ]);
     expect(head).not.toContain('attachment');
   });
+});
+
+test('the CLI converts only the columns of --amounts', async () => {
+  const output = join(createTestDirectory('report'), 'orders.xlsx');
+  const args = ['--url', client.node.url, '--columns', 'price,release', '--amounts', 'price', '--output', output];
+  expect(await runCli(['trace', 'export', 'service:orders', ...args])).toMatchObject({ code: 0 });
+  expect((await readSheet(readFileSync(output))).at(-1)).toEqual([19.9, '1.10']);
 });
 
 test('the CLI writes private files in the format of their names', async () => {

@@ -206,7 +206,12 @@ describe.each(sources)(`from $name (SEED=${testSeed})`, ({ getUrl, draws, parame
     }
 
     test.each(['csv', 'xlsx'])('the spans in %s', async (format) => {
-      const file = await fetchExport(getUrl(), 'spans', { ...request, format, column: ['span_id', 'key', 'amount'] });
+      const file = await fetchExport(getUrl(), 'spans', {
+        ...request,
+        format,
+        column: ['span_id', 'key', 'amount'],
+        amount: format === 'xlsx' ? ['amount'] : [],
+      });
       const rows = file.table.filter(([id]) => !String(id).startsWith('INCOMPLETE'));
       expect(new Map(rows.map(([id, key]) => [id, key ?? '']))).toEqual(
         new Map([

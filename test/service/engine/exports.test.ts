@@ -25,6 +25,8 @@ import { createVariedSpans, variedColumns } from './varied-spans.ts';
 interface ExportRequest {
   readonly query: string;
   readonly columns: readonly string[];
+  /** Whether the attributes among the columns are amounts. */
+  readonly hasAmounts?: boolean;
   readonly format?: TableFormat;
   readonly timeZone?: string;
   readonly time?: TimeRangeNs;
@@ -71,7 +73,14 @@ async function launch() {
   async function exportSpans(request: ExportRequest, source: Source = 'columns') {
     const { query, columns, format = 'csv', timeZone = 'UTC', time = allTime, access = { services: null } } = request;
     const { searches } = node.runningStore.getScopedReadApi(access);
-    const encoder = new TableEncoder(columns.map(describeColumn), format, timeZone);
+    const tableColumns = columns
+      .map(describeColumn)
+      .map((column) =>
+        request.hasAmounts === true && column.kind === 'value'
+          ? { name: column.name, kind: 'amount' as const }
+          : column,
+      );
+    const encoder = new TableEncoder(tableColumns, format, timeZone);
     const pages: SpanPage[] = [];
     do {
       const after = pages.at(-1)?.cutOff?.lastKey ?? null;
@@ -220,6 +229,7 @@ test.each(seeds)('seed %i: columns give the same exports and amounts as whole sp
       const request: ExportRequest = {
         query: random.pick(queries),
         columns: Array.from({ length: random.between(1, 8) }, pickColumn).concat(random.pick([[], ['start', 'note']])),
+        hasAmounts: round % 2 === 0,
         format: random.pick(['csv', 'xlsx'] as const),
         timeZone: random.pick(['UTC', 'Africa/Monrovia', 'Europe/Berlin', 'Asia/Kathmandu', 'America/St_Johns']),
         time: random.pick([allTime, allTime, { fromNs: nowNs - 290_000_000_001n, toNs: nowNs - 70_000_000_007n }]),

@@ -11,6 +11,7 @@ import { SelectField } from '../../shared/select-field.tsx';
 import { CreateRuleButton } from '../alerts/create-rule-button.tsx';
 import { zoomOut } from './chart-actions.ts';
 import { selectChartRows } from './chart-series.ts';
+import { describeShift, parseShift } from './comparison-period.ts';
 import { DistributionChart } from './distribution-chart.tsx';
 import { exploreDefaults, parseExploreQuery } from './explore-query.ts';
 import { type ExploreRow, getSwatchColor } from './explore-rows.ts';
@@ -42,7 +43,8 @@ export function ChartPanel({ attributes, ...chartProps }: ChartPanelProps) {
   const { result, rows, cursor } = chartProps;
   const { measures, heatmap } = result.response;
   const query = parseExploreQuery(currentLocation.value);
-  const { chart = exploreDefaults.chart } = currentLocation.value.parameters;
+  const { chart = exploreDefaults.chart, compare = '' } = currentLocation.value.parameters;
+  const linkedShift = parseShift(compare);
   const steps = ['1s', '10s', '1m', '5m', '15m', '1h', '6h', '1d', '1w', '1mo'].filter((step) => {
     const calendarStep = parseCalendarStep(step);
     const count =
@@ -82,8 +84,11 @@ export function ChartPanel({ attributes, ...chartProps }: ChartPanelProps) {
         />
         <SelectField
           label="Compare"
-          value={query.compare ?? exploreDefaults.compare}
-          options={compareOptions}
+          value={query.compare === null ? exploreDefaults.compare : compare}
+          options={[
+            ...compareOptions,
+            ...(linkedShift === null ? [] : [[compare, describeShift(linkedShift)] as const]),
+          ]}
           onChange={(value) => setOption('compare', value)}
         />
         <div class="toolbar">
@@ -110,6 +115,9 @@ export function ChartPanel({ attributes, ...chartProps }: ChartPanelProps) {
         <Legend items={buildLegend(result, drawnRows, isStacked)} />
         <p class="footnote">
           {omittedLabels.length === 0 ? '' : `Not drawn: ${omittedLabels.join(', ')}. `}
+          {result.comparison?.hasSameSteps === false
+            ? 'The comparison is not drawn, because its steps cover other days. '
+            : ''}
           {result.response.timeZone === undefined ? '' : `Times are in ${result.response.timeZone}.`}
         </p>
       </footer>
@@ -128,7 +136,8 @@ function buildLegend(
       if (row.color !== null || row.kind !== 'group')
         items.push({ label: row.label, color: getSwatchColor(row), isLine: !isStacked });
     const dashes = 'repeating-linear-gradient(90deg, var(--quiet) 0 4px, transparent 4px 6px)';
-    if (comparison !== undefined) items.push({ label: comparison.label, color: dashes, isLine: true });
+    if (comparison?.hasSameSteps === true)
+      items.push({ label: describeShift(comparison.shift), color: dashes, isLine: true });
   }
   const hatching = 'repeating-linear-gradient(-45deg, transparent 0 2px, var(--faint) 2px 3px)';
   if (response.notSearched.length > 0) items.push({ label: 'Not fully searched', color: hatching });

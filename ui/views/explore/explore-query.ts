@@ -2,6 +2,7 @@
 import { durationOperand, formatMeasure } from '../../../src/common/measures.ts';
 import { type UiLocation, withParameters } from '../../router.ts';
 import { ensureSpanCondition } from '../traces/search-period.ts';
+import { parseShift, type TimeShift } from './comparison-period.ts';
 import { tryParseMeasure } from './measure-format.ts';
 
 export interface ExploreQuery {
@@ -18,7 +19,8 @@ export interface ExploreQuery {
   readonly step: string;
   /** The operand of the heatmap, or null if another chart is selected. */
   readonly heatmap: string | null;
-  readonly compare: 'previous' | 'week' | null;
+  /** A link with a fixed range has the shift that `previous` stood for, which the bounds alone may not give. */
+  readonly compare: 'previous' | TimeShift | null;
   /** Set to estimate distinct counts, which needs less memory. */
   readonly estimate?: 'true';
   /** By default, the node reads the archive if the time range needs it. */
@@ -53,7 +55,7 @@ export function parseExploreQuery({ parameters }: UiLocation): ExploreQuery {
     limit,
     step,
     heatmap: chart === 'heatmap' ? (heatmap ?? findNumericOperand(measures)) : null,
-    compare: compare === 'previous' || compare === 'week' ? compare : null,
+    compare: compare === 'previous' ? compare : parseShift(compare === 'week' ? '1w' : (compare ?? '')),
     ...(parameters['estimate'] === 'true' && { estimate: 'true' }),
     ...(parameters['archive'] !== undefined && { archive: parameters['archive'] }),
   };

@@ -124,12 +124,10 @@ export function buildRowLink(
 ): string | null {
   if (query === null) return null;
   const q = addSpanCondition(query, condition);
-  const { over, upTo } = result.query;
-  const search =
-    steps === undefined && result.period.last !== null
-      ? { q: `${q} last:${result.period.last}`.trim() }
-      : { q: q || null, ...toTimeParameters(steps === undefined ? result.range : toTimeRange(result, steps)) };
-  return formatUrl(withParameters({ path: '/ui/', parameters: {} }, { ...search, over, upTo }));
+  const { over, upTo, archive = null } = result.query;
+  // A relative range would have moved on since the spans were counted.
+  const time = toTimeParameters(steps === undefined ? result.range : toTimeRange(result, steps));
+  return formatUrl(withParameters({ path: '/ui/', parameters: {} }, { q: q || null, ...time, over, upTo, archive }));
 }
 
 /** Returns the condition for the spans that have a grouping key or an operand. */

@@ -18,6 +18,7 @@ import { useShortcuts } from '../../shortcuts.ts';
 import { QueryErrorMessage } from '../traces/query-error.tsx';
 import { openTraces, zoomIn } from './chart-actions.ts';
 import { ChartPanel } from './chart-panel.tsx';
+import { formatShift } from './comparison-period.ts';
 import { convertGroupsLocation, parseExploreQuery } from './explore-query.ts';
 import { buildExploreRows } from './explore-rows.ts';
 import { type ExploreResult, fetchExploreResult } from './fetch-result.ts';
@@ -101,7 +102,7 @@ interface ResultViewProps {
 }
 
 function ResultView({ result, attributes }: ResultViewProps) {
-  const { query, response, range, stepCount } = result;
+  const { query, response, range, stepCount, comparison } = result;
   const rows = buildExploreRows(result, currentLocation.value.parameters['sortKey']);
   const cursor = useSignal<ChartCursor | null>(null);
   const activeId = useSignal<string | null>(null);
@@ -134,7 +135,12 @@ function ResultView({ result, attributes }: ResultViewProps) {
       if (cursor.value === null) navigate(query.q === '' ? '/ui/' : buildTracesLink(query.q));
       else cursor.value = null;
     },
-    copyLink: () => copyPeriodLink(range.from, range.to),
+    copyLink: () =>
+      copyPeriodLink(
+        range.from,
+        range.to,
+        query.compare === 'previous' && comparison !== undefined ? { compare: formatShift(comparison.shift) } : {},
+      ),
   });
   const isEmpty = response.total.spans === 0;
   return (

@@ -1,15 +1,23 @@
 /** Runs an Explore query, and then the same query over the comparison period. */
 import type { AggregateResponse } from '../../../src/common/aggregate-response.ts';
 import { parseCalendarStep } from '../../../src/common/calendar.ts';
-import { fromWallMs, toWallMs } from '../../../src/common/time-zone.ts';
 import { dayMs, hourMs, minuteMs } from '../../../src/common/units.ts';
 import { buildRequestPath, getErrorMessage, type QueryParameters } from '../../api.ts';
 import type { AxisRange } from '../../charts/range.ts';
-import { formatInterval, toNs } from '../../format.ts';
+import { toNs } from '../../format.ts';
 import { type MarkedBody, type QueryControl, runLongQuery } from '../../long-query.ts';
 import { settings } from '../../settings.ts';
 import type { ViewPeriod } from '../../shared/period.ts';
+import { countDays, findPreviousShift, shiftRange, type TimeShift } from './comparison-period.ts';
 import type { ExploreQuery } from './explore-query.ts';
+
+export interface Comparison {
+  readonly shift: TimeShift;
+  readonly range: AxisRange;
+  readonly response: AggregateResponse;
+  /** False if only the totals are comparable, as with the weeks of two months that start on different weekdays. */
+  readonly hasSameSteps: boolean;
+}
 
 export interface ExploreResult {
   readonly query: ExploreQuery;
@@ -19,8 +27,7 @@ export interface ExploreResult {
   readonly range: AxisRange;
   readonly stepMs: number;
   readonly stepCount: number;
-  /** `label` is, for example, `1 h earlier`. */
-  readonly comparison?: { readonly label: string; readonly response: AggregateResponse };
+  readonly comparison?: Comparison;
   readonly comparisonError?: string;
 }
 
@@ -93,23 +100,32 @@ export async function fetchExploreResult(
   );
   if (query.compare === null) return result;
   onPartial(result);
-  const { range, stepMs } = result;
-  // The node aligns the first step to this unit, so any other offset would shift the steps against each other.
-  const [comparedStep, timeZone] = [formatStep(result), settings.peek().zone];
-  const calendarUnit = parseCalendarStep(comparedStep)?.unit;
-  const unitMs =
-    calendarUnit === 'w' ? 7 * dayMs : ([dayMs, hourMs, minuteMs].find((ms) => stepMs % ms === 0) ?? 1_000);
-  // A change of clocks can add an hour to a range of days.
-  const lengthMs = calendarUnit === undefined ? durationMs : Math.max(1, durationMs - hourMs);
-  const offsetMs = query.compare === 'week' ? 7 * dayMs : Math.ceil(lengthMs / unitMs) * unitMs;
-  const shift = (ms: number): string =>
-    toNs(calendarUnit === undefined ? ms - offsetMs : fromWallMs(timeZone, toWallMs(timeZone, ms) - offsetMs));
-  const limit = Math.max(Number(query.limit), minComparedGroups);
-  const overrides = { from: shift(range.from), to: shift(range.to), step: comparedStep, limit, heatmap: null };
   try {
-    const label = `${formatInterval(offsetMs)} earlier`;
-    return { ...result, comparison: { label, response: await fetchAggregate(query, overrides, control) } };
+    return { ...result, comparison: await fetchComparison(result, query.compare, control) };
   } catch (error) {
     return { ...result, comparisonError: getErrorMessage(error) };
   }
+}
+
+async function fetchComparison(
+  result: ExploreResult,
+  compare: 'previous' | TimeShift,
+  control: QueryControl,
+): Promise<Comparison> {
+  const { query, period, stepMs } = result;
+  const { zone } = settings.peek();
+  const step = formatStep(result);
+  const shift =
+    compare === 'previous'
+      ? findPreviousShift(period, parseCalendarStep(step) ?? { unit: 's', count: stepMs / 1_000 }, zone)
+      : compare;
+  const range = shiftRange(result.range, shift, zone);
+  if (range.from >= range.to) throw new Error('The earlier month has none of these days.');
+  const limit = Math.max(Number(query.limit), minComparedGroups);
+  const overrides = { from: toNs(range.from), to: toNs(range.to), step, limit, heatmap: null };
+  const response = await fetchAggregate(query, overrides, control);
+  const hasSameSteps =
+    countDays({ from: response.fromMs, to: range.from }, zone) ===
+    countDays({ from: result.response.fromMs, to: result.range.from }, zone);
+  return { shift, range, response, hasSameSteps };
 }

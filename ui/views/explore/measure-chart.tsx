@@ -21,7 +21,6 @@ import {
   describeMeasure,
   formatMeasureTick,
   formatMarkedValue,
-  formatMeasureValue,
   isAdditive,
   isCumulative,
   tryParseMeasure,
@@ -50,9 +49,9 @@ export function MeasureChart(props: MeasureChartProps) {
   const activeRow = chartRows.find(({ id }) => id === activeId.value);
   const series = layOutSeries(result, chartRows, index, isStacked);
   const earlierSeries = (isStacked ? rows.slice(-1) : chartRows).flatMap((row) =>
-    typeof row.previous === 'string' || result.comparison === undefined
+    typeof row.previous === 'string' || result.comparison?.hasSameSteps !== true
       ? []
-      : { row, ends: getPlottedValues(result.comparison.response, row.previous, index) },
+      : { row, ends: getPlottedValues(result.comparison.response, row.previous, index).slice(0, result.stepCount) },
   );
   const axis = buildSignedAxis(
     [...series, ...earlierSeries].flatMap(({ ends }) => ends),
@@ -144,10 +143,16 @@ function formatStepValue({ result, measure, index }: MeasureChartProps, row: Exp
   const value = row.current.series?.[index]?.[step] ?? null;
   if (!value && isStepUnsearched(response, step)) return 'unknown';
   const text = formatMarkedValue(value, measure);
-  if (comparison === undefined || typeof row.previous === 'string' || isStepUnsearched(comparison.response, step))
+  if (
+    comparison?.hasSameSteps !== true ||
+    typeof row.previous === 'string' ||
+    isStepUnsearched(comparison.response, step)
+  )
     return text;
   const previous = row.previous.series?.[index]?.[step] ?? null;
-  return previous === null ? text : `${text} (was ${formatMeasureValue(previous, measure.unit)})`;
+  return previous === null
+    ? text
+    : `${text} (was ${formatMarkedValue(previous, comparison.response.measures[index] ?? measure)})`;
 }
 
 function StepTooltip(props: MeasureChartProps & { readonly step: number }) {

@@ -9,15 +9,15 @@ import { type ExploreResult, formatListParameters, formatStep } from './fetch-re
 
 export function downloadResult(
   result: ExploreResult,
-  includesSeries: boolean,
-  format: TableFormat = 'csv',
+  content: 'totals' | 'time series',
+  format: TableFormat,
 ): Promise<void> {
   const { query, range } = result;
   const { q, over, upTo, sort, order, estimate, archive } = query;
   const time = {
     ...toTimeParameters(range),
     timeZone: settings.peek().zone,
-    step: includesSeries ? formatStep(result) : null,
+    step: content === 'time series' ? formatStep(result) : null,
   };
   const path = buildRequestPath('/api/v1/export/groups', {
     q,
@@ -30,6 +30,6 @@ export function downloadResult(
     ...time,
     format: format === 'csv' ? null : format,
   });
-  const name = `explore ${formatTime(range.from, settings.peek().zone, { date: true, fraction: false })}`;
+  const name = `explore ${content} ${formatTime(range.from, settings.peek().zone, { date: true, fraction: false })}`;
   return download(name, format, (control) => fetchExport(`${path}&${formatListParameters(query)}`, control));
 }

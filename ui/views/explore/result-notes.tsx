@@ -8,7 +8,8 @@ import { buildPresenceCondition } from './explore-rows.ts';
 import type { ExploreResult } from './fetch-result.ts';
 import { describeMeasure, tryParseMeasure } from './measure-format.ts';
 import { GapsLink } from '../../shared/manual-link.tsx';
-import { formatPeriodSuffix } from '../../shared/period.ts';
+import { settings } from '../../settings.ts';
+import { formatPeriodSuffix, formatRange } from '../../shared/period.ts';
 
 export function describeResult({ query: { sort, by }, period }: ExploreResult): string {
   const keys = by.length < 3 ? by.join(' and ') : `${by.slice(0, -1).join(', ')} and ${by.at(-1)}`;
@@ -18,6 +19,7 @@ export function describeResult({ query: { sort, by }, period }: ExploreResult): 
 export function ResultSummary({
   query,
   response: { total, groupCount, isComplete, counted, measures },
+  comparison,
 }: ExploreResult) {
   const groups = query.by.length === 0 ? '' : ` in ${pluralize(groupCount, 'group')}`;
   const missing = measures[query.measures.indexOf(query.sort)]?.missing ?? 0;
@@ -30,6 +32,9 @@ export function ResultSummary({
       {groups}
       {isComplete && accuracy === '' ? ', without sampling.' : '.'}
       {accuracy === '' ? '' : ` The count is approximate: ${accuracy}.`}
+      {comparison === undefined
+        ? ''
+        : ` Compared with the period ${formatRange(comparison.range.from, comparison.range.to, settings.value.zone)}.`}
     </p>
   );
 }
@@ -56,7 +61,7 @@ export function ResultWarnings({ response, comparison, comparisonError }: Explor
         : null}
       {comparisonError === undefined ? null : renderWarning('The comparison failed.', [comparisonError])}
       {earlier?.isComplete === true && earlier.total.spans === 0 ? (
-        <p class="notice quiet">There is nothing to compare with: no stored spans match {comparison?.label}.</p>
+        <p class="notice quiet">There is nothing to compare with: no stored spans match in that period.</p>
       ) : null}
     </>
   );

@@ -6,6 +6,7 @@ import { toKeyLabel } from '../../../src/common/key-labels.ts';
 import { formatCount } from '../../format.ts';
 import { currentLocation, pushParameters, replaceParameters } from '../../router.ts';
 import { Card } from '../../shared/layout.tsx';
+import { Menu, MenuItem } from '../../shared/menu.tsx';
 import { SelectField } from '../../shared/select-field.tsx';
 import { exploreDefaults } from './explore-query.ts';
 import { buildRowLink, type ExploreRow, getSwatchColor } from './explore-rows.ts';
@@ -47,15 +48,13 @@ export function ResultTable({ result, rows, activeId, bodyRef }: ResultTableProp
           onChange={(count) => pushParameters({ limit: count === exploreDefaults.limit ? null : count })}
         />
       )}
-      <button title="The totals of all groups" onClick={() => void downloadResult(result, false)}>
-        Download CSV
-      </button>
-      <button title="The totals of all groups, as xlsx" onClick={() => void downloadResult(result, false, 'xlsx')}>
-        Download for Excel
-      </button>
-      <button title="All groups in each step, as CSV" onClick={() => void downloadResult(result, true)}>
-        Download time series
-      </button>
+      <Menu label="Download">
+        <MenuItem onSelect={() => void downloadResult(result, 'totals', 'xlsx')}>Totals for Excel</MenuItem>
+        <MenuItem onSelect={() => void downloadResult(result, 'time series', 'xlsx')}>Time series for Excel</MenuItem>
+        <hr />
+        <MenuItem onSelect={() => void downloadResult(result, 'totals', 'csv')}>Totals as CSV</MenuItem>
+        <MenuItem onSelect={() => void downloadResult(result, 'time series', 'csv')}>Time series as CSV</MenuItem>
+      </Menu>
     </>
   );
   return (
@@ -172,14 +171,15 @@ function ValueCell(props: ValueCellProps) {
 }
 
 /** A change is reported only if both periods were searched completely. */
-function describeChange({ result, row: { current, previous }, measure: { unit }, index }: ValueCellProps): string {
+function describeChange({ result, row: { current, previous }, measure, index }: ValueCellProps): string {
   if (previous === 'unknown' || !result.response.isComplete || result.comparison?.response.isComplete !== true)
     return 'not compared';
   if (previous === 'absent' || previous.spans === 0) return 'new';
   const earlier = previous.values[index] ?? null;
   if (earlier === null) return '';
-  const change = formatChange(current.values[index] ?? null, earlier, unit);
-  return `${change === '' ? 'was' : `${change} from`} ${formatMeasureValue(earlier, unit)}`;
+  const change = formatChange(current.values[index] ?? null, earlier, measure.unit);
+  const text = formatMarkedValue(earlier, result.comparison.response.measures[index] ?? measure);
+  return `${change === '' ? 'was' : `${change} from`} ${text}`;
 }
 
 function FilterButton({ row: { kind, label, current } }: Pick<CellProps, 'row'>) {

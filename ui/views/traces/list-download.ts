@@ -5,7 +5,7 @@ import { exportFileTypes, type ExportFormat } from '../../../src/common/export-s
 import { describeGaps, type Gap, isCompleteDespite, mergeGaps } from '../../../src/common/gaps.ts';
 import { formatZonedIsoTime } from '../../../src/common/time-zone.ts';
 import { buildRequestPath } from '../../api.ts';
-import { toMs } from '../../format.ts';
+import { formatTime, toMs } from '../../format.ts';
 import { runLongQuery } from '../../long-query.ts';
 import { settings } from '../../settings.ts';
 import { download, type DownloadControl, type DownloadedFile, fetchExport } from '../../shared/download.tsx';
@@ -20,19 +20,24 @@ const spanColumns = ['start', 'service', 'operation', 'duration_ms', 'failed', '
 
 type FileFormat = 'csv' | 'json';
 
-export function downloadList(criteria: SearchCriteria, format: FileFormat | 'otlp' | 'xlsx'): Promise<void> {
+/** `amounts` are the columns whose strings become numbers in xlsx. */
+export function downloadList(
+  criteria: SearchCriteria,
+  format: FileFormat | 'otlp' | 'xlsx',
+  amounts: readonly string[] = [],
+): Promise<void> {
   const { isSpanList = false, archive } = criteria;
   const isExport = format === 'otlp' || format === 'xlsx';
-  const name = `${isSpanList || isExport ? 'spans' : 'traces'} ${new Date().toISOString().slice(0, 19)}`;
+  const name = `${isSpanList || isExport ? 'spans' : 'traces'} ${formatTime(Date.now(), settings.peek().zone, { date: true, fraction: false })}`;
   // The export route is much faster than a search, but not every query and gateway allows it to read the archive.
   if (isExport || (format === 'csv' && isSpanList && archive !== 'true'))
     return download(name, exportFileTypes[format].extension, (control) =>
-      fetchExport(buildExportPath(criteria, format), control),
+      fetchExport(buildExportPath(criteria, format, amounts), control),
     );
   return download(name, format, (control) => fetchList(criteria, format, control));
 }
 
-function buildExportPath(criteria: SearchCriteria, format: ExportFormat): string {
+function buildExportPath(criteria: SearchCriteria, format: ExportFormat, amounts: readonly string[]): string {
   const { q, from, over, upTo, archive } = buildSearchParameters(criteria);
   const path = buildRequestPath('/api/v1/export/spans', {
     q,
@@ -45,7 +50,9 @@ function buildExportPath(criteria: SearchCriteria, format: ExportFormat): string
     timeZone: settings.peek().zone,
   });
   const columns = format === 'otlp' ? [] : [...spanColumns, ...parseColumns(criteria)];
-  return path + columns.map((name) => `&column=${encodeURIComponent(name)}`).join('');
+  const repeat = (parameter: string, names: readonly string[]): string =>
+    names.map((name) => `&${parameter}=${encodeURIComponent(name)}`).join('');
+  return path + repeat('column', columns) + repeat('amount', amounts);
 }
 
 /** Only the newest-first order has pages, so the file is sorted here. */
@@ -135,5 +142,9 @@ export function formatSpansCsv(spans: readonly ListedSpan[], columns: readonly s
   return formatCsv([header, ...rows]);
 }
 
+/** As in an export by the node, several values become a JSON array. */
 const getColumnValues = ({ columns: values }: Pick<RankedTrace, 'columns'>, columns: readonly string[]): string[] =>
-  columns.map((name) => values?.[name]?.join(' ') ?? '');
+  columns.map((name) => {
+    const cell = values?.[name] ?? [];
+    return cell.length > 1 ? JSON.stringify(cell) : (cell[0] ?? '');
+  });

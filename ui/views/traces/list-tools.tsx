@@ -12,6 +12,7 @@ import { triggerAction } from '../../shortcuts.ts';
 import { RuleDialog } from '../alerts/create-rule-button.tsx';
 import { downloadList } from './list-download.ts';
 import { parseColumns, type SearchCriteria } from './search.ts';
+import { SheetDownload } from './sheet-download.tsx';
 import { teamSearches } from '../../team-settings.ts';
 
 /** The built-in fields that can be shown as columns. */
@@ -39,7 +40,10 @@ export function ListTools({ criteria }: { readonly criteria: SearchCriteria }) {
         <hr />
         <MenuItem onSelect={() => void downloadList(criteria, 'csv')}>Download as CSV</MenuItem>
         <MenuItem onSelect={() => void downloadList(criteria, 'json')}>Download as JSON</MenuItem>
-        <MenuItem onSelect={() => void downloadList(criteria, 'xlsx')}>Download matching spans for Excel</MenuItem>
+        <SheetDownload
+          criteria={criteria}
+          attributes={parseColumns(criteria).filter((name) => !builtInFields.includes(name))}
+        />
         <MenuItem onSelect={() => void downloadList(criteria, 'otlp')}>Download matching spans as OTLP</MenuItem>
       </Menu>
       <DownloadStatus />

@@ -30,6 +30,16 @@ const traceExportSettings = defineSettings({
     diagnose: diagnoseExpressions,
     default: '<start,service,operation,duration_ms,failed,span_id,trace_id>',
   },
+  amounts: {
+    kind: 'list',
+    placeholder: 'NAME,...',
+    onRepeat: 'combine',
+    description:
+      'The columns whose strings, such as `19.90`, become numbers in xlsx, so that they can be summed. In all other columns, strings stay text.',
+    parse: parseExpressions,
+    diagnose: diagnoseExpressions,
+    default: '<none>',
+  },
   format: createChoiceSetting(
     exportFormats,
     '<that of the extension of --output, or else csv>',
@@ -60,13 +70,16 @@ export const traceExport = defineClientCommand({
 });
 
 async function exportSpans(q: string, settings: ClientSettings<typeof traceExportSettings>): Promise<void> {
-  const { url, columns, output, bom, consistency, archive } = settings;
+  const { url, columns, amounts, output, bom, consistency, archive } = settings;
   const { format, isGzipped } = resolveOutputFormat(settings, exportFormats);
   if (format === 'otlp' && columns !== null)
     throw new ConfigError('--columns applies only to CSV and xlsx: omit it, or use --format csv');
+  if (format !== 'xlsx' && amounts !== null)
+    throw new ConfigError('--amounts applies only to xlsx: omit it, or use --format xlsx');
   const range = resolveReportRange(settings);
   const query = new URLSearchParams(formatQueryString({ q, format, ...range, consistency, archive }));
   for (const column of columns ?? []) query.append('column', column);
+  for (const amount of amounts ?? []) query.append('amount', amount);
   if (archive === 'true') await printArchiveScanEstimate(url, { q, from: range.from ?? '0', to: range.to });
   const path = `/api/v1/export/spans?${query.toString()}`;
   await saveExport({
