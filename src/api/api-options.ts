@@ -92,6 +92,8 @@ export interface ApiOptions extends ServerOptions {
   /** The redaction flags of this node, or null if it has none. */
   readonly redaction: RedactionRules | null;
   readonly ruleChecker: Pick<RuleChecker, 'assertEvaluable' | 'listSourceWarnings' | 'listWarnings'>;
+  /** Why the `--alert-rules` file was rejected, or null if it was not. Absent without that flag. */
+  readonly getRulesProblem?: (() => string | null) | undefined;
   readonly checkQuery: QueryChecker;
   readonly executor: Executor;
   readonly json: JsonCodec;

@@ -83,6 +83,11 @@ export class WatchedFile {
     return this.#digest;
   }
 
+  /** Why the file's current content is not in effect, such as `is invalid (…)`, or null if it is. */
+  get problem(): string | null {
+    return this.#lastError || null;
+  }
+
   /** Polls the file until `close` is called. */
   startWatching(): void {
     if (this.#isClosed) return;

@@ -123,6 +123,10 @@ export interface AlertsResponse {
   readonly rules: readonly AlertRuleStatus[];
   /** The receivers to which the leader's latest delivery failed. */
   readonly deliveryFailures: readonly AlertDeliveryFailure[];
+  /** Present while the node rejects its rules file. `rules` then comes from the last valid version. */
+  readonly rejectedFile?: { readonly node: string; readonly problem: string };
+  /** Present while the node knows no leader, which alone evaluates rules. */
+  readonly isStopped?: true;
 }
 
 /** For a threshold, `examined` and `unreadable` describe the window with the most unreadable values, or the fullest. */
@@ -144,3 +148,13 @@ export interface AlertTestResponse {
   readonly toMs: number;
   readonly rules: readonly AlertBacktest[];
 }
+
+/** Returns the sentences that must accompany a list of rules, because it is not what the user expects. */
+export const listAlertNotices = ({ rejectedFile, isStopped }: AlertsResponse): string[] => [
+  ...(isStopped ? ['Evaluation has stopped, because the cluster has no leader. These are the last known states.'] : []),
+  ...(rejectedFile
+    ? [
+        `The --alert-rules file of ${rejectedFile.node} ${rejectedFile.problem}. The node keeps its previous rules until you fix the file, and cannot restart.`,
+      ]
+    : []),
+];

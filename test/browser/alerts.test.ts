@@ -1,5 +1,5 @@
 /** Tests the Alerts page and the drafting of rules, on a node with one payment that has no ledger span. */
-import { writeFileSync } from 'node:fs';
+import { appendFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
@@ -43,11 +43,14 @@ test('lists a firing rule, and drafts a rule from its search that finds the same
   const dialog = page.getByRole('dialog', { name: 'Create alert rule' });
   await dialog.getByLabel('Wait for late spans').fill('soon');
   await dialog.getByRole('alert').filter({ hasText: 'Line 4' }).waitFor();
+  await expect.poll(() => dialog.getByRole('button', { name: 'Copy YAML' }).isDisabled()).toBe(true);
   await dialog.getByLabel('Wait for late spans').fill('1s');
   await dialog.getByRole('link', { name: traceId }).waitFor();
   await page.context().grantPermissions(['clipboard-read', 'clipboard-write']);
   await dialog.getByRole('button', { name: 'Copy YAML' }).click();
-  await expect.poll(() => page.evaluate('navigator.clipboard.readText()')).toContain('alert: PaymentWithoutLedger');
+  await expect
+    .poll(() => page.evaluate('navigator.clipboard.readText()'))
+    .toMatch(/^ {2}- alert: PaymentWithoutLedger2\n/);
   await page.close();
 });
 
@@ -73,10 +76,41 @@ test('drafts a threshold rule for one group of a chart', async () => {
   await dialog.getByText(/would not have fired|examined nothing/).waitFor();
   await dialog.getByLabel('Fire when').fill('p99 > 1ms');
   await dialog.getByText('would have fired 1 time').waitFor();
-  expect(await dialog.locator('pre').textContent()).toContain('service:payment');
+  expect(await dialog.locator('pre').textContent()).toMatch(/service:payment(?!.*by:)/s);
   expect(await findAccessibilityViolations(page)).toEqual([]);
   await page.keyboard.press('Escape');
   await dialog.waitFor({ state: 'detached' });
   expect(page.url()).toContain('/ui/explore');
+  await page.close();
+});
+
+test('copies a rule by service that can be appended to the file, and reports a file that is rejected', async () => {
+  const page = await browser.open(`${node.url}/ui/explore?measure=count&by=service`);
+  await page.context().grantPermissions(['clipboard-read', 'clipboard-write']);
+  await page.getByRole('button', { name: 'Create alert rule' }).click();
+  const dialog = page.getByRole('dialog', { name: 'Create alert rule' });
+  await dialog.getByLabel('Fire when').fill('count > 0');
+  await dialog.getByLabel('Window').fill('1h');
+  await dialog.getByText('would have fired 1 time').waitFor();
+  await dialog.getByRole('button', { name: 'Copy YAML' }).click();
+  await dialog.getByText('Copied').waitFor();
+  const yaml = await page.evaluate<string>('navigator.clipboard.readText()');
+  appendFileSync(alertRules, `${yaml}    annotations: { summary: '{{ $labels.service }} had {{ $value }}' }\n`);
+
+  await page.goto(`${node.url}/ui/alerts`);
+  const card = page.getByRole('article', { name: 'Count' });
+  await card
+    .getByRole('listitem')
+    .filter({ hasText: /service: payment.*1 when it fired/ })
+    .waitFor();
+  await card.getByText('payment had 1').waitFor();
+
+  appendFileSync(alertRules, `rules:\n${yaml}`);
+  const notice = page.getByRole('alert').filter({ hasText: /--alert-rules file.*line \d+.*unique/ });
+  await notice.waitFor();
+  expect(await page.getByRole('article').count()).toBe(2);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
+  writeFileSync(alertRules, paymentRules);
+  await notice.waitFor({ state: 'detached' });
   await page.close();
 });

@@ -69,3 +69,9 @@ test('a backtest shows its coverage, and the group and reason of each transition
   const transitions = [{ ...identity, timeMs: 0, state: 'resolved', reason: 'no-data', group: { model: 'opal' } }];
   expect(render({ transitions })).toMatch(/model=opal +resolved \(no data\)/);
 });
+
+test('starts with the reasons why the list is not current', () => {
+  const rejectedFile = { node: 'n2', problem: 'is invalid (line 7: unknown key)' };
+  const lines = renderAlertRules({ rules: [rule], deliveryFailures: [], rejectedFile, isStopped: true });
+  expect(lines.join('\n')).toMatch(/no leader.*\n\n.*--alert-rules file of n2.*line 7.*\n\nRULE/);
+});

@@ -4,7 +4,13 @@ import { expect, test } from 'vitest';
 import { parse } from 'yaml';
 import { AlertsView } from '../../ui/views/alerts/alerts.tsx';
 import { describeBacktest } from '../../ui/views/alerts/backtest.tsx';
-import { draftRule, formatRuleYaml } from '../../ui/views/alerts/rule-draft.ts';
+import {
+  draftRule,
+  findFreeName,
+  formatRuleYaml,
+  type RuleSource,
+  rulesFileHeader,
+} from '../../ui/views/alerts/rule-draft.ts';
 import { createPage } from './render.ts';
 
 test.each([
@@ -15,7 +21,31 @@ test.each([
   ['a=1\nb=2', null, 'NewAlert', 'a=1\nb=2'],
 ])('writes the search %j as a rule', (q, over, alert, query) => {
   const yaml = formatRuleYaml(draftRule({ search: { q, over, upTo: null } }), '007');
-  expect(parse(yaml)).toEqual({ rules: [{ alert, tenant: '007', query, after: '1m' }] });
+  expect(parse(rulesFileHeader + yaml)).toEqual({ rules: [{ alert, tenant: '007', query, after: '1m' }] });
+});
+
+function createChart(by: readonly string[]): RuleSource {
+  const groups = [{ values: [100] }, { values: [40] }];
+  const response = { groups, total: { values: [140] }, measures: [{ unit: 'count' }] };
+  const result = { query: { by, measures: ['count'], sort: 'count' }, response, period: { durationMs: 300_000 } };
+  return { search: { q: '', over: null, upTo: null }, chart: { result, rows: [] } } as unknown as RuleSource;
+}
+
+test.each([
+  [['service'], ['service']],
+  [
+    ['service.name', 'service.version'],
+    ['service', 'version'],
+  ],
+  // The node rejects this key, which is better than a rule over all spans.
+  [['http.route'], ['http.route']],
+])('a chart by %j becomes a rule by %j, with a threshold that one group can reach', (chartKeys, by) => {
+  const yaml = formatRuleYaml(draftRule(createChart(chartKeys)), '');
+  expect(parse(rulesFileHeader + yaml)).toMatchObject({ rules: [{ by, threshold: 'count > 150' }] });
+});
+
+test('numbers a name that is taken', () => {
+  expect(['A', 'B'].map((name) => findFreeName(name, new Set(['A', 'A2'])))).toEqual(['A3', 'B']);
 });
 
 test('presents an incomplete backtest as a lower bound', () => {
@@ -64,7 +94,7 @@ test("shows a rule's groups, coverage and warnings, and the reason for a failed 
   const text = await page.show(h(AlertsView, {}));
   for (const part of [
     'service: cart, no version',
-    '25%',
+    '25% when it fired',
     '1,200 spans',
     '3 values',
     '4 spans',
@@ -72,6 +102,33 @@ test("shows a rule's groups, coverage and warnings, and the reason for a failed 
     'HTTP 413',
   ])
     expect(text).toContain(part);
+});
+
+const threshold = {
+  condition: 'error_rate > 5%',
+  windowMs: 60_000,
+  forMs: 0,
+  by: [],
+  groups: [],
+  formattedValue: '9%',
+};
+const cart = { group: { service: 'cart' }, state: 'firing', sinceMs: 1, formattedValue: '25%' };
+
+test.each([
+  [{ state: 'firing', threshold: { ...threshold, by: ['service'], groups: [cart] } }, 'Summaryshop: 25% of cart.'],
+  [{ state: 'firing', threshold }, 'Summaryshop: 9% of .'],
+  [{ state: 'firing', openTraces: [{ traceId: 'abc', firedAtMs: 1 }] }, 'Summaryshop:  of abc.'],
+  [{ state: 'ok', threshold }, 'SummaryTemplate: {{ $labels.team }}'],
+])('expands the annotations of the rule %j', async (status, expected) => {
+  const annotations = { summary: '{{ $labels.team }}: {{ $value }} of {{ $labels.service }}{{ $labels.trace_id }}.' };
+  const rules = [{ ...rule, labels: { team: 'shop' }, annotations, ...status }];
+  const page = createPage(({ pathname }) => (pathname === '/api/v1/alerts' ? { rules, deliveryFailures: [] } : null));
+  expect(await page.show(h(AlertsView, {}))).toContain(expected);
+});
+
+test('shows neither OK nor a lag while the cluster has no leader', async () => {
+  const page = createPage(() => ({ rules: [rule], deliveryFailures: [], isStopped: true }));
+  expect(await page.show(h(AlertsView, {}))).toMatch(/not up to date.*no leader.*Unknown.*LagEvaluation has stopped/);
 });
 
 test('counts the overflow among the open traces, and lists them even if the search fails', async () => {

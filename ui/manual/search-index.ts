@@ -20,7 +20,12 @@ export interface SearchHit {
 
 const hitsMax = 30;
 const excerptLength = 220;
-const stopWords = new Set(['a', 'an', 'and', 'do', 'how', 'i', 'in', 'is', 'my', 'of', 'the', 'to', 'what']);
+const stopWords = new Set('a an and are can do does how i in is my of the to what'.split(' '));
+/** Maps the words of questions to those of the headings. */
+const synonyms = new Map([
+  ['kept', 'keep'],
+  ['set', 'configure'],
+]);
 
 const tokenize = (text: string): string[] => text.toLowerCase().match(/[\p{L}\p{N}]+/gu) ?? [];
 
@@ -40,7 +45,7 @@ export function createSearch(sections: readonly SearchSection[]): (query: string
     idField: 'url',
     fields: ['page', 'heading', 'text'],
     tokenize,
-    processTerm: (word) => (stopWords.has(word) ? null : stem(word)),
+    processTerm: (word) => (stopWords.has(word) ? null : stem(synonyms.get(word) ?? word)),
     searchOptions: { boost: { page: 2, heading: 3 }, prefix: (_, position, terms) => position === terms.length - 1 },
   });
   index.addAll(sections);

@@ -1,6 +1,7 @@
 /** `GET /api/v1/alerts` and `POST /api/v1/alerts/test`. Neither can change a rule. */
 import type { FastifyInstance } from 'fastify';
 import { badRequest, toError } from '../../common/errors.ts';
+import { anyTenant } from '../../common/tenants.ts';
 import { Visibility } from '../../query/visibility.ts';
 import { type AlertRule, getRuleKey, type RuleIdentity } from '../../service/alerts/alert-rule.ts';
 import type { ApiOptions } from '../api-options.ts';
@@ -16,8 +17,9 @@ import type { RulesFile } from './rules-file.ts';
 
 export async function alertRoutes(
   server: FastifyInstance,
-  { store, clock, ruleChecker, prices = noPrices }: Pick<ApiOptions, 'store' | 'clock' | 'ruleChecker' | 'prices'>,
+  options: Pick<ApiOptions, 'store' | 'clock' | 'ruleChecker' | 'prices' | 'getRulesProblem'>,
 ): Promise<void> {
+  const { store, clock, ruleChecker, prices = noPrices } = options;
   const serve = createRouter(server, clock);
   serve(routes.listAlerts, async ({ principal }, reply) => {
     void reply.header('quorate-node', store.id);
@@ -32,7 +34,13 @@ export async function alertRoutes(
     const deliveryFailures = alerts.deliveryFailures.map((failure) =>
       seesAllRules ? failure : { ...failure, error: omitResponseExcerpt(failure.error) },
     );
-    return { rules, deliveryFailures };
+    const problem = options.getRulesProblem?.() ?? null;
+    return {
+      rules,
+      deliveryFailures,
+      ...(problem !== null && { rejectedFile: { node: store.id, problem: redactProblem(problem, principal) } }),
+      ...(alerts.isStopped && { isStopped: true as const }),
+    };
   });
   serve(routes.testAlerts, async ({ body, query, nowMs, principal }, reply) => {
     void reply.header('quorate-node', store.id);
@@ -53,6 +61,13 @@ export async function alertRoutes(
       return { ...response, rules: addWarnings(response.rules, rules, listWarnings) };
     });
   });
+}
+
+/** The reason can quote a rule of any tenant. */
+function redactProblem(problem: string, { tenants }: Principal): string {
+  if (tenants === undefined || tenants.has(anyTenant)) return problem;
+  const line = /^is invalid \((line \d+):/.exec(problem)?.[1];
+  return `was rejected (${line === undefined ? '' : `${line}: `}the node's log has the reason)`;
 }
 
 /** Appends to the warnings of the alert service, which depend on the spans that a rule has examined. */

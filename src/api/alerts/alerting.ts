@@ -28,6 +28,8 @@ interface AlertingDeps extends Pick<DeliveryDeps, 'clock' | 'logger'> {
 export interface Alerting {
   readonly files: readonly WatchedFile[];
   readonly getRulesDigest: () => string;
+  /** Why the rules file was rejected, or null if its content is in effect. */
+  readonly getRulesProblem: () => string | null;
   readonly start: (store: DeliveryDeps['store'], prices: PriceList | undefined) => void;
   /** Stops delivery. Evaluation stops with the store. */
   readonly close: () => void;
@@ -81,6 +83,7 @@ export async function openAlerting(rulesPath: string, config: NodeConfig, deps: 
   return {
     files,
     getRulesDigest: () => getRuleSet().digest,
+    getRulesProblem: () => files.find(({ flag }) => flag === 'alert-rules')?.problem ?? null,
     start: (store, prices = noPrices) => {
       const { external, internal } = deps.clients;
       store.alerts.start({

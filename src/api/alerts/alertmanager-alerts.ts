@@ -4,7 +4,7 @@ import { hourMs } from '../../common/units.ts';
 import { formatAlertLink } from '../../service/alerts/alert-event.ts';
 import type { RuleSet } from '../../service/alerts/alert-rule.ts';
 import { type AlertInterval, type AlertState, listSeries, type RuleState } from '../../service/alerts/alert-state.ts';
-import { expandAnnotations } from '../../service/alerts/annotation-templates.ts';
+import { expandAnnotations } from '../../common/annotation-templates.ts';
 
 /** Fields that are undefined are omitted from the JSON. */
 type Strings = Readonly<Record<string, string | undefined>>;

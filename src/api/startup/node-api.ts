@@ -115,6 +115,7 @@ function createApiOptions(
     json,
     prices,
     ruleChecker,
+    getRulesProblem: resources.alerting?.getRulesProblem,
     checkQuery: async (inputs, access) => ruleChecker.listQueryWarnings(inputs, access),
     getTeamSettings: resources.getTeamSettings,
   };

@@ -1,10 +1,11 @@
 /** The text of `quorate alert list` and `quorate alert test`. */
-import type {
-  AlertBacktest,
-  AlertGroup,
-  AlertRuleStatus,
-  AlertsResponse,
-  AlertTransition,
+import {
+  type AlertBacktest,
+  type AlertGroup,
+  type AlertRuleStatus,
+  type AlertsResponse,
+  type AlertTransition,
+  listAlertNotices,
 } from '../../common/alert-types.ts';
 import { formatCount, pluralize } from '../../common/format.ts';
 import { defaultTenant } from '../../common/tenants.ts';
@@ -26,7 +27,8 @@ const formatGroup = (group: AlertGroup): string =>
 
 const indent = (line: string): string => `  ${line}`;
 
-export function renderAlertRules({ rules, deliveryFailures }: AlertsResponse): string[] {
+export function renderAlertRules(response: AlertsResponse): string[] {
+  const { rules, deliveryFailures, isStopped } = response;
   const failures = deliveryFailures.map(
     ({ target, error, sinceMs }) =>
       `Delivery to ${target} has been failing since ${formatAlertTime(sinceMs)}: ${error}`,
@@ -35,12 +37,13 @@ export function renderAlertRules({ rules, deliveryFailures }: AlertsResponse): s
     formatName(rule),
     formatState(rule),
     rule.sinceMs === null ? '-' : formatAlertTime(rule.sinceMs),
-    `${Math.round(rule.lagMs / 1_000)} s`,
+    isStopped ? '-' : `${Math.round(rule.lagMs / 1_000)} s`,
     String(rule.examined),
     rule.lastSeenAtMs === null ? 'never' : formatAlertTime(rule.lastSeenAtMs),
     formatRuleValue(rule),
   ]);
   return [
+    ...listAlertNotices(response).flatMap((notice) => [notice, '']),
     ...(rules.length === 0
       ? ['No alert rules. Add them to a file, and pass it to the nodes with --alert-rules.']
       : formatTable(['RULE', 'STATE', 'SINCE', 'LAG', 'EXAMINED', 'LAST SEEN', 'VALUE'], rows).split('\n')),

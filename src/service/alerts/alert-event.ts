@@ -12,7 +12,7 @@ import type { TombstoneSet } from '../../store/tombstone-set.ts';
 import type { BlockEvent, EventIdentity } from '../block-event.ts';
 import { getRuleKey, type RuleDescription, type RuleSet } from './alert-rule.ts';
 import { type AlertState, describeRule } from './alert-state.ts';
-import { expandAnnotations } from './annotation-templates.ts';
+import { expandAlertAnnotations } from '../../common/annotation-templates.ts';
 
 interface StoredAlertEvent {
   /** The previous entry that has an event, or 0. The webhook follows this chain instead of reading every block. */
@@ -110,10 +110,8 @@ function formatEvent(
 ): BlockEvent {
   const rulesByKey = new Map(rules.map((rule) => [getRuleKey(rule), rule]));
   const transitions = stored.map((transition): AlertTransition => {
-    const { alert, tenant, traceId, group, formattedValue } = transition;
-    const { labels = {}, annotations: templates = {} } = rulesByKey.get(getRuleKey(transition)) ?? {};
-    const values = { ...labels, alertname: alert, tenant, trace_id: traceId, ...group };
-    const annotations = expandAnnotations(templates, values, formattedValue);
+    const rule = rulesByKey.get(getRuleKey(transition));
+    const annotations = rule === undefined ? {} : expandAlertAnnotations(rule, transition);
     return Object.keys(annotations).length === 0 ? transition : { ...transition, annotations };
   });
   const lines = transitions.slice(0, maxTextLines).map((transition) => {

@@ -133,6 +133,11 @@ export class AlertService {
     return isLeader ? [...this.#deliveryFailures.values()] : (this.state.deliveryFailures ?? []);
   }
 
+  /** Whether this node has rules, but knows no leader to evaluate them. The lag shows that only a minute later. */
+  get isStopped(): boolean {
+    return this.ruleSet.rules.length > 0 && this.#deps.node.group?.replica.status.leader == null;
+  }
+
   /** Describes this node's rules for a client, or all of them if `access` is null. It needs no quorum. */
   list(access: ReadAccess | null): AlertRuleStatus[] {
     return this.#listRules(access).map((rule) => this.#describe(rule));

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { Webhook } from 'standardwebhooks';
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import type { AggregateResponse } from '../../../src/common/aggregate-response.ts';
-import type { AlertTestResponse } from '../../../src/common/alert-types.ts';
+import type { AlertsResponse, AlertTestResponse } from '../../../src/common/alert-types.ts';
 import type { UsageResponse } from '../../../src/common/api-types.ts';
 import { limits } from '../../../src/common/limits.ts';
 import { allocatePort } from '../../../src/cli/dev/local-ports.ts';
@@ -283,4 +283,22 @@ test("a receiver's response is hidden from a client that cannot list all rules",
       .toMatchObject({
         deliveryFailures: [{ error: expected }],
       });
+});
+
+test.each([
+  ['with the reason', false],
+  ['without the reason to one of several tenants', true],
+])('reports a rejected rules file %s, until it is fixed', async (_, trustsTenantHeader) => {
+  const validRules = `${paymentRules}    tenant: default\n`;
+  const alertRules = writeTestFile(validRules);
+  const { url } = await startNode({ alertRules, trustsTenantHeader });
+  const list = () => getJson<AlertsResponse>(`${url}/api/v1/alerts`, {}, { 'x-scope-orgid': 'default' });
+  writeFileSync(alertRules, `${validRules}    secret_key: 1\n`);
+  await expect.poll(async () => (await list()).rejectedFile?.problem).toContain('line 8');
+  const { rules, rejectedFile } = await list();
+  expect(rules).toHaveLength(1);
+  expect(rejectedFile?.problem.includes('secret_key')).toBe(!trustsTenantHeader);
+  expect(await (await fetch(`${url}/metrics`)).text()).toMatch(/^quorate_alert_rules_file_refused 1$/m);
+  writeFileSync(alertRules, validRules);
+  await expect.poll(list).not.toHaveProperty('rejectedFile');
 });

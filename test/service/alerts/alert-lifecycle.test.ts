@@ -308,3 +308,12 @@ test('a rule that returns does not repeat the triggers that it has evaluated und
   await cluster.runFor(3_000);
   expect(await cluster.readReasons()).not.toContain('NoLedger firing 2');
 });
+
+test.each(['leader', 'follower'])('a %s that is left alone reports that evaluation has stopped', async (role) => {
+  const cluster = await new AlertCluster([paymentRule]).startAll();
+  const survivor = cluster.nodes.find((node) => (node === cluster.leader) === (role === 'leader')) as ClusterNode;
+  expect(survivor.runningStore.alerts.isStopped).toBe(false);
+  for (const node of cluster.nodes) if (node !== survivor) node.crash();
+  await cluster.runFor(5_000);
+  expect(survivor.runningStore.alerts.isStopped).toBe(true);
+});

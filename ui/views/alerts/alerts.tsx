@@ -1,15 +1,14 @@
 /** The Alerts view: failed deliveries, and a card for each rule. */
 import './alerts.css';
 import { useEffect } from 'preact/hooks';
-import type { AlertsResponse } from '../../../src/common/alert-types.ts';
-import { sendRequest } from '../../api.ts';
+import { listAlertNotices } from '../../../src/common/alert-types.ts';
 import { firingRuleCount } from '../../firing-rules.tsx';
 import { formatClock } from '../../format.ts';
 import { settings } from '../../settings.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { Card, EmptyState, PageHeader } from '../../shared/layout.tsx';
 import { useRequest } from '../../shared/use-request.ts';
-import { fetchFromCells } from './fetch-cells.ts';
+import { fetchAlertRules } from './fetch-cells.ts';
 import { RuleCard } from './rule-card.tsx';
 import { describeRules, getStateRank } from './rule-state.ts';
 import { ManualLink } from '../../shared/manual-link.tsx';
@@ -17,19 +16,14 @@ import { ManualLink } from '../../shared/manual-link.tsx';
 const pollIntervalMs = 5_000;
 
 export function AlertsView() {
-  const { value, error, retry } = useRequest(
-    'alerts',
-    (signal) =>
-      fetchFromCells('/api/v1/alerts', {}, async (path) => {
-        const response = await sendRequest(path, { signal });
-        return { headers: response.headers, body: (await response.json()) as AlertsResponse };
-      }),
-    { pollIntervalMs },
-  );
+  const { value, error, retry } = useRequest('alerts', fetchAlertRules, { pollIntervalMs });
   const rules = (value?.responses ?? [])
-    .flatMap(({ body, ...cell }) => body.rules.map((rule) => ({ ...rule, ...cell })))
+    .flatMap(({ body, ...cell }) =>
+      body.rules.map((rule) => ({ ...rule, ...cell, isStopped: body.isStopped === true })),
+    )
     .sort((a, b) => getStateRank(a) - getStateRank(b));
   const isComplete = error === null && value?.failures.length === 0;
+  const hasRejectedFile = value?.responses.some(({ body }) => body.rejectedFile !== undefined) === true;
   // The badge is polled less often, and must not contradict this page.
   useEffect(() => {
     if (value !== null) firingRuleCount.value = rules.filter(({ state }) => state === 'firing').length;
@@ -37,7 +31,7 @@ export function AlertsView() {
   return (
     <div class="page">
       <PageHeader
-        title={value === null ? 'Alerts' : describeRules(rules, isComplete)}
+        title={value === null ? 'Alerts' : describeRules(rules, isComplete && !hasRejectedFile)}
         actions={
           <ManualLink page="alerts" class="button">
             Guide
@@ -51,6 +45,14 @@ export function AlertsView() {
         </p>
       ))}
       {value?.responses.flatMap(({ cellLabel, body }) =>
+        listAlertNotices(body).map((notice) => (
+          <p key={`${cellLabel} ${notice}`} class="notice error" role="alert">
+            {cellLabel === null ? '' : `${cellLabel}: `}
+            {notice}
+          </p>
+        )),
+      )}
+      {value?.responses.flatMap(({ cellLabel, body }) =>
         body.deliveryFailures.map(({ target, sinceMs, error: reason }) => (
           <p key={`${cellLabel} ${target}`} class="notice error">
             {cellLabel === null ? '' : `${cellLabel}: `}Delivery to <code>{target}</code> has been failing since{' '}
@@ -58,7 +60,7 @@ export function AlertsView() {
           </p>
         )),
       )}
-      {isComplete && rules.length === 0 ? (
+      {isComplete && !hasRejectedFile && rules.length === 0 ? (
         <Card>
           <EmptyState title="No alert rules">
             <p>

@@ -1,11 +1,12 @@
 /** Shows what a draft rule would have done over past data. */
 import { useSignal } from '@preact/signals';
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import type { AlertBacktest, AlertCoverage, AlertTestResponse } from '../../../src/common/alert-types.ts';
 import { isRangeName } from '../../../src/common/calendar.ts';
 import { getMeasureUnit } from '../../../src/common/measures.ts';
 import { tenantHeader } from '../../../src/common/tenants.ts';
 import { minuteMs } from '../../../src/common/units.ts';
+import { ApiError } from '../../api.ts';
 import { drawLine } from '../../charts/draw-line.ts';
 import { type ChartCursor, type PlotArea, TimeChart } from '../../charts/time-chart.tsx';
 import { buildSignedAxis } from '../../charts/value-axis.ts';
@@ -36,7 +37,12 @@ const calendarOptions = [
 /** `page` is the range of the page behind the dialog, unless that is a preset. */
 type PeriodChoice = PeriodPreset | (typeof calendarOptions)[number]['value'] | 'page';
 
-export function Backtest({ yaml, tenant, threshold }: Readonly<Record<'yaml' | 'tenant' | 'threshold', string>>) {
+interface BacktestProps extends Readonly<Record<'yaml' | 'tenant' | 'threshold', string>> {
+  /** Reports whether the node has found the rule invalid, and would reject a file that contains it. */
+  readonly onRejectedChange: (isRejected: boolean) => void;
+}
+
+export function Backtest({ yaml, tenant, threshold, onRejectedChange }: BacktestProps) {
   const page = getPeriod(currentLocation.value);
   const preset = page.last !== null && isPreset(page.last) ? page.last : null;
   const [choice, setChoice] = useState<PeriodChoice>(preset ?? 'page');
@@ -56,6 +62,7 @@ export function Backtest({ yaml, tenant, threshold }: Readonly<Record<'yaml' | '
     );
   });
   const { value, error, retry } = request;
+  useEffect(() => onRejectedChange(error instanceof ApiError && error.code === 'bad-request'), [error]);
   return (
     <section class="backtest" aria-label="Backtest">
       <div class="rule-row">

@@ -1,5 +1,6 @@
 /** Rules are evaluated per cell, so a request through a gateway is repeated for each cell. */
-import { buildRequestPath, getErrorMessage, type QueryParameters } from '../../api.ts';
+import type { AlertsResponse } from '../../../src/common/alert-types.ts';
+import { buildRequestPath, getErrorMessage, type QueryParameters, sendRequest } from '../../api.ts';
 
 export interface CellIdentity {
   /** The value of the `cell` parameter. Null for the first cell. */
@@ -37,3 +38,9 @@ export async function fetchFromCells<Body>(
   const first = { cell: null, cellLabel: cells.length === 0 ? null : 'First cell', body };
   return { responses: [first, ...others.flat()], failures };
 }
+
+export const fetchAlertRules = (signal: AbortSignal): Promise<CellResponses<AlertsResponse>> =>
+  fetchFromCells('/api/v1/alerts', {}, async (path) => {
+    const response = await sendRequest(path, { signal });
+    return { headers: response.headers, body: (await response.json()) as AlertsResponse };
+  });

@@ -1,16 +1,17 @@
 /** One rule of the Alerts view: its state, what it has examined, its open alerts and its history. */
 import type { AlertRuleStatus, AlertGroupKey, AlertGroupStatus } from '../../../src/common/alert-types.ts';
 import { defaultTenant } from '../../../src/common/tenants.ts';
-import { capitalize, formatClock, formatCount, formatInterval } from '../../format.ts';
+import { formatClock, formatCount, formatInterval } from '../../format.ts';
 import { formatUrl } from '../../router.ts';
 import { splitQuery } from '../../search-box/query-syntax.ts';
 import { settings } from '../../settings.ts';
 import { formatGroup, useCollapsedRows } from './alert-rows.tsx';
 import type { CellIdentity } from './fetch-cells.ts';
 import { FiredTraces } from './fired-traces.tsx';
+import { RuleAnnotations } from './rule-annotations.tsx';
 import { CoverageLosses, formatExamined, RuleWarnings } from './rule-coverage.tsx';
 import { RuleHistory } from './rule-history.tsx';
-import { getDisplayState, highLagMs, stateBadges } from './rule-state.ts';
+import { getDisplayState, highLagMs, type ListedRule, stateBadges } from './rule-state.ts';
 
 function buildRuleLink({ query: q, threshold }: AlertRuleStatus): string {
   if (threshold === null) return formatUrl({ path: '/ui/', parameters: { q } });
@@ -23,7 +24,7 @@ function buildRuleLink({ query: q, threshold }: AlertRuleStatus): string {
   );
 }
 
-export function RuleCard(rule: AlertRuleStatus & CellIdentity) {
+export function RuleCard(rule: ListedRule & CellIdentity) {
   const { alert, tenant, cellLabel, query, threshold, sinceMs, lagMs, error, gapAtMs, openTraces, hasOverflow } = rule;
   const { by = [], groups = [] } = threshold ?? {};
   const { overflowCount, warnings } = rule;
@@ -60,10 +61,7 @@ export function RuleCard(rule: AlertRuleStatus & CellIdentity) {
       )}
       <RuleWarnings warnings={warnings} />
       <dl>
-        {Object.entries(rule.annotations).flatMap(([name, text]) => [
-          <dt key={name}>{capitalize(name)}</dt>,
-          <dd key={`${name} text`}>{text}</dd>,
-        ])}
+        <RuleAnnotations rule={rule} />
         <dt>Query</dt>
         <dd>{query === '' ? 'All spans' : <QueryText query={query} />}</dd>
         <dt>Fires when</dt>
@@ -100,8 +98,12 @@ export function RuleCard(rule: AlertRuleStatus & CellIdentity) {
           </>
         )}
         <dt>Lag</dt>
-        <dd class={lagMs >= highLagMs ? 'warn' : ''}>
-          {rule.state === 'waiting' ? 'Not evaluated yet' : formatInterval(lagMs)}
+        <dd class={rule.isStopped || lagMs >= highLagMs ? 'warn' : ''}>
+          {rule.isStopped
+            ? 'Evaluation has stopped'
+            : rule.state === 'waiting'
+              ? 'Not evaluated yet'
+              : formatInterval(lagMs)}
         </dd>
         {threshold !== null || (openTraces.length === 0 && !hasOverflow && overflowCount === 0) ? null : (
           <>
@@ -151,7 +153,11 @@ function GroupList({
           <li key={JSON.stringify(group)}>
             <span class={`badge ${stateBadges[state].color}`}>{stateBadges[state].label}</span>
             <span>{formatGroup(group, by)}</span>
-            {formattedValue === null ? null : <b>{formattedValue}</b>}
+            {formattedValue === null ? null : (
+              <span title="Choose View chart for the latest value">
+                <b>{formattedValue}</b> when it {state === 'firing' ? 'fired' : 'became pending'}
+              </span>
+            )}
             <span class="quiet">since {formatClock(sinceMs, settings.value.zone)}</span>
           </li>
         ))}

@@ -1,4 +1,4 @@
-/** Drafts an alert rule from a search or a chart, and writes it as a rules file (docs/alerts.md). */
+/** Drafts an alert rule from a search or a chart, and writes it as an item of a rules file (docs/alerts.md). */
 import { minuteMs } from '../../../src/common/units.ts';
 import { capitalize } from '../../format.ts';
 import { addSpanCondition } from '../../search-box/narrow-query.ts';
@@ -22,13 +22,24 @@ export interface RuleDraft {
   readonly threshold: string;
   readonly window: string;
   readonly for: string;
+  /** Comma-separated keys. */
+  readonly by: string;
 }
 
 const windowMinutes = 5;
 /** The suggested threshold is this multiple of the chart's overall value. */
 const thresholdFactor = 1.5;
 
-/** A rule has no grouping, so `row` can restrict it to one group of the chart. */
+/** The other spellings that Explore accepts for the keys by which a rule can group. */
+const groupKeyAliases = new Map([
+  ['service.name', 'service'],
+  ['service.version', 'version'],
+]);
+
+/**
+ * The rule is grouped like the chart, unless `row` restricts it to one group. A key that rules do not support is kept,
+ * so that the node rejects it with an explanation.
+ */
 export function draftRule({ search: { q, over, upTo }, chart }: RuleSource, row?: ExploreRow): RuleDraft {
   const terms = setLastCondition(row?.current.query ?? q, null);
   const bounds = [over && `>${Number(over) / 1e6}ms`, upTo && `<=${Number(upTo) / 1e6}ms`].join(' ').trim();
@@ -50,13 +61,19 @@ export function draftRule({ search: { q, over, upTo }, chart }: RuleSource, row?
     threshold: chart === undefined ? 'count > 10' : suggestThreshold(chart.result, row),
     window: `${windowMinutes}m`,
     for: '',
+    by: (row === undefined ? (chart?.result.query.by ?? []) : [])
+      .map((key) => groupKeyAliases.get(key) ?? key)
+      .join(', '),
   };
 }
 
 function suggestThreshold({ query, response, period }: ExploreResult, row?: ExploreRow): string {
   const index = query.measures.indexOf(query.sort);
   const scale = isCumulative(query.sort) ? (windowMinutes * minuteMs) / period.durationMs : 1;
-  const value = thresholdFactor * scale * Number((row?.current ?? response.total).values[index]);
+  // No group would ever reach the sum of all groups.
+  const isSplit = isCumulative(query.sort) && response.groups.length > 0;
+  const samples = row === undefined ? (isSplit ? response.groups : [response.total]) : [row.current];
+  const value = thresholdFactor * scale * Math.max(...samples.map(({ values }) => Number(values[index])));
   const round = (number: number): number => Number(number.toPrecision(2));
   const unit = response.measures[index]?.unit;
   if (unit === 'nanoseconds')
@@ -71,7 +88,17 @@ function formatScalar(text: string): string {
   return /\p{Cc}/u.test(text) ? JSON.stringify(text) : `'${text.replaceAll("'", "''")}'`;
 }
 
-/** An empty `tenant` is omitted. */
+/** Appends a number if the name is taken, because a node rejects a file in which a tenant has a name twice. */
+export function findFreeName(name: string, takenNames: ReadonlySet<string>): string {
+  let freeName = name;
+  for (let number = 2; takenNames.has(freeName); number += 1) freeName = `${name}${number}`;
+  return freeName;
+}
+
+/** The line that a rules file has once, before its rules. */
+export const rulesFileHeader = 'rules:\n';
+
+/** Returns the lines that follow `rulesFileHeader` or another rule. An empty `tenant` is omitted. */
 export function formatRuleYaml(draft: RuleDraft, tenant: string): string {
   const fields = {
     tenant,
@@ -79,11 +106,13 @@ export function formatRuleYaml(draft: RuleDraft, tenant: string): string {
     ...(draft.kind === 'trace' ? { after: draft.after } : { window: draft.window, for: draft.for }),
   };
   const formatLine = (key: string, value: string): string => `    ${key}: ${formatScalar(value.trim())}\n`;
+  const keys = draft.kind === 'trace' ? [] : (draft.by.match(/[^\s,]+/g) ?? []);
   return [
-    `rules:\n  - alert: ${formatScalar(draft.name.trim())}\n`,
+    `  - alert: ${formatScalar(draft.name.trim())}\n`,
     // Even an empty threshold is written, because its absence would make this a trace rule.
     draft.kind === 'threshold' ? formatLine('threshold', draft.threshold) : '',
     ...Object.entries(fields).map(([key, value]) => (value.trim() === '' ? '' : formatLine(key, value))),
+    keys.length === 0 ? '' : `    by: [${keys.map(formatScalar).join(', ')}]\n`,
   ].join('');
 }
 

@@ -18,19 +18,22 @@ export const stateBadges = {
 
 type DisplayState = keyof typeof stateBadges;
 
-export function getDisplayState(rule: AlertRuleStatus): DisplayState {
+/** A rule, and whether the evaluation of its cell has stopped. */
+export type ListedRule = AlertRuleStatus & { readonly isStopped: boolean };
+
+export function getDisplayState(rule: ListedRule): DisplayState {
   const { state, error, lagMs, lastSeenAtMs, warnings, examined, unreadable } = rule;
   if (state !== 'ok') return state;
   // A rule that is failing or far behind keeps its last state.
-  if (error !== null || lagMs >= highLagMs) return 'unknown';
+  if (rule.isStopped || error !== null || lagMs >= highLagMs) return 'unknown';
   if (lastSeenAtMs === null) return 'noData';
   return warnings.length > 0 || (unreadable > 0 && unreadable >= examined) ? 'warning' : 'ok';
 }
 
-export const getStateRank = (rule: AlertRuleStatus): number => Object.keys(stateBadges).indexOf(getDisplayState(rule));
+export const getStateRank = (rule: ListedRule): number => Object.keys(stateBadges).indexOf(getDisplayState(rule));
 
-/** Returns the headline. `isComplete` is false if a cell did not respond. */
-export function describeRules(rules: readonly AlertRuleStatus[], isComplete: boolean): string {
+/** Returns the headline. `isComplete` is false if a cell did not respond, or rejects its rules file. */
+export function describeRules(rules: readonly ListedRule[], isComplete: boolean): string {
   const describe = (states: readonly DisplayState[], singular: string, plural = singular): string | null => {
     const count = rules.filter((rule) => states.includes(getDisplayState(rule))).length;
     if (count === 0) return null;

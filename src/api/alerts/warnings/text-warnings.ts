@@ -2,7 +2,7 @@
 import { alertGroupKeys } from '../../../common/alert-types.ts';
 import { parseDurationMs } from '../../../config/flag-values.ts';
 import type { AlertRule } from '../../../service/alerts/alert-rule.ts';
-import { expandAnnotations } from '../../../service/alerts/annotation-templates.ts';
+import { expandAnnotations } from '../../../common/annotation-templates.ts';
 
 /** The syntax of shells, Docker Compose and the Collector, and that of Kubernetes. */
 const variablePattern = /\$\{[a-z_][^{}]*\}|\$\([a-z_]\w*\)/i;

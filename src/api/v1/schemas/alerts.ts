@@ -110,6 +110,14 @@ export const alertList = schemaFor<AlertsResponse>()(
   object({
     rules: [z.array(ruleStatus), 'In the order of the file.'],
     deliveryFailures: [z.array(deliveryFailure), 'The receivers to which the latest delivery failed.'],
+    rejectedFile: [
+      object({
+        node: [string, 'The node that responded.'],
+        problem: [string, 'What is wrong with the file. Only a client that reads all tenants gets more than the line.'],
+      }).optional(),
+      'Present while the node rejects its `--alert-rules` file, and keeps the last valid version.',
+    ],
+    isStopped: [marker, 'Present while no rule is evaluated, because the node knows no leader.'],
   }),
 );
 

@@ -1,4 +1,5 @@
 /** The two Prometheus templates that annotations support: `{{ $value }}` and `{{ $labels.NAME }}`. */
+import type { AlertGroup, AlertRuleStatus } from './alert-types.ts';
 
 const templatePattern = /\{\{\s*\$(?:value|labels\.(\w+))\s*\}\}/g;
 /** A text that repeats a long label could otherwise make a request too large for any receiver. */
@@ -18,3 +19,14 @@ export function expandAnnotations(
       .map(([name, text]) => [name, text.replaceAll(templatePattern, expand).slice(0, maxLength).toWellFormed()]),
   );
 }
+
+/** Like `expandAnnotations`, with the labels that one alert of the rule has. */
+export const expandAlertAnnotations = (
+  { alert, tenant, labels, annotations }: Pick<AlertRuleStatus, 'alert' | 'tenant' | 'labels' | 'annotations'>,
+  { traceId, group, formattedValue }: { traceId?: string; group?: AlertGroup; formattedValue?: string | null },
+): Record<string, string> =>
+  expandAnnotations(
+    annotations,
+    { ...labels, alertname: alert, tenant, trace_id: traceId, ...group },
+    formattedValue ?? '',
+  );
