@@ -102,7 +102,18 @@ test('signs in, searches, restores the view after the session expires, reports r
     expect(await dumpPageState(tab)).not.toMatch(/checkout|ada@/);
   }
   await page.getByRole('link', { name: 'Sign in' }).click();
-  await page.getByLabel('User').waitFor();
+  await page.getByLabel('User').fill('ben');
+  await page.keyboard.press('Enter');
+  // The other tab follows the cookie.
+  for (const tab of [page, otherTab]) await tab.getByText('ben@example.com').first().waitFor();
+  expect(page.url()).toContain('service:frontend');
+
+  // Another user who signs in after the session has expired does not get its view.
+  await page.context().clearCookies();
+  await page.getByText('Your session has ended.').waitFor();
+  await logIn();
+  await traceRow.waitFor();
+  expect(withoutTimeZone(new URL(page.url()).search)).toBe('');
 });
 
 /** Saves screenshots for manual review if the environment variable `PICTURES` names a directory. */

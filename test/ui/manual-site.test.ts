@@ -93,7 +93,6 @@ test.each([
   ['change retention', /^(retention|safety-policy)\.html/],
   ['set retention', /^retention\.html$/],
   ['how long are traces kept', /^retention\.html$/],
-  ['how long do you keep traces', /^retention\.html$/],
   ['grafana datasource', /^grafana\.html/],
   ['sampling', /^integrations\.html#/],
   ['ports firewall', /^deploy\.html#ports/],

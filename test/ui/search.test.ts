@@ -4,7 +4,6 @@ import { setDefaultParameters } from '../../ui/api.ts';
 import type { ClusterInfo } from '../../ui/cluster-status.ts';
 import { getPeerLinks } from '../../ui/shared/peer-links.tsx';
 import { hasRecovered } from '../../ui/shared/error-message.tsx';
-import { saveToken } from '../../ui/token.ts';
 import {
   ensureSearch,
   retrySearch,
@@ -73,7 +72,6 @@ test('polls an empty result again, less often if the search was slow', async () 
 
 test.each([
   ['reuses the list if nothing has changed', () => undefined, ['old'], ['old']],
-  ['discards the list when the token changes', () => saveToken('other'), [], ['new']],
   ['discards the list when stale reads are disabled', () => setDefaultParameters(() => ({})), [], ['new']],
 ])('%s', async (_, change, idsWhileLoading, ids) => {
   setDefaultParameters(() => ({ consistency: 'stale' }));

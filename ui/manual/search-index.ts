@@ -52,8 +52,7 @@ export function createSearch(sections: readonly SearchSection[]): (query: string
   const sectionsByUrl = new Map(sections.map((section) => [section.url, section]));
 
   return (query) => {
-    // Flags and metrics consist of common words, so only their exact sequence identifies them.
-    const phrase = new RegExp(tokenize(query).join(query.includes('_') ? '_' : '[^\\p{L}\\p{N}]+'), 'iu');
+    const phrase = buildPhrasePattern(query);
     const results = strategies.map((options) => index.search(query, options));
     // A match in the release notes alone must not hide the looser matches in the guides.
     const hasGuide = (found: readonly { id: unknown }[]): boolean =>
@@ -67,6 +66,17 @@ export function createSearch(sections: readonly SearchSection[]): (query: string
       .slice(0, hitsMax)
       .map(({ section, terms }) => ({ section, excerpt: extractExcerpt(section.text, phrase, terms) }));
   };
+}
+
+/**
+ * Flags and metrics consist of common words, so only their sequence identifies them. Stop words may differ, because a
+ * question has them in other places than its answer.
+ */
+function buildPhrasePattern(query: string): RegExp {
+  if (query.includes('_')) return new RegExp(tokenize(query).join('_'), 'iu');
+  const gap = '[^\\p{L}\\p{N}]+';
+  const words = tokenize(query).filter((word) => !stopWords.has(word));
+  return new RegExp(words.join(`${gap}(?:(?:${[...stopWords].join('|')})${gap})*`), 'iu');
 }
 
 function getWeight({ url, heading, text }: SearchSection, phrase: RegExp): number {
