@@ -12,7 +12,7 @@ export const hasAgents = signal(false);
 const tokenCountKeys: ReadonlySet<string> = new Set([...genAiKeys.read, ...genAiKeys.written]);
 
 export async function detectAgents(): Promise<void> {
-  const detection = createStorageSlot<true>(`agents ${getTenant() ?? ''}`, 'user');
+  const detection = createStorageSlot<true>(`agents ${getTenant() ?? ''}`, 'session');
   if (detection.read() === null) {
     // The views send their own requests and report failures.
     const keys = await fetchAttributeKeys().catch(() => []);

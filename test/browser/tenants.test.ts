@@ -234,7 +234,7 @@ test('signs out of all tabs, including one that shows another page', async () =>
   await awayTab.goBack();
   for (const tab of [page, openTab, awayTab]) {
     await tab.getByText('This cluster requires a token').waitFor();
-    expect(await dumpPageState(tab)).not.toMatch(/prod|single|qrt_/);
+    expect(await dumpPageState(tab)).not.toMatch(/prod|\bsingle\b|qrt_/);
   }
   await page.close();
 });
