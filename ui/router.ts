@@ -99,7 +99,8 @@ export function navigate(url: string): void {
   const { consistency } = currentLocation.peek().parameters;
   const nextLocation = withPageContext(parseLocation(url));
   const target = consistency === undefined ? nextLocation : withParameters(nextLocation, { consistency });
-  history.pushState({ owner: viewer.entryOwner } satisfies HistoryEntry, '', proxyPath + formatUrl(target));
+  const owner = viewer.isLocked ? getEntry().owner : viewer.entryOwner;
+  history.pushState({ owner } satisfies HistoryEntry, '', proxyPath + formatUrl(target));
   currentLocation.value = target;
 }
 

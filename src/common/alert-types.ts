@@ -154,7 +154,7 @@ export const listAlertNotices = ({ rejectedFile, isStopped }: AlertsResponse): s
   ...(isStopped ? ['Evaluation has stopped, because the cluster has no leader. These are the last known states.'] : []),
   ...(rejectedFile
     ? [
-        `The --alert-rules file of ${rejectedFile.node} ${rejectedFile.problem}. The node keeps its previous rules until you fix the file, and cannot restart.`,
+        `The --alert-rules file of ${rejectedFile.node} ${rejectedFile.problem}. Until you fix the file, the node keeps its previous rules, and a restart would fail.`,
       ]
     : []),
 ];

@@ -174,7 +174,8 @@ function ThresholdChart({ rule: { values, transitions }, threshold }: ResultProp
       steps={series.length}
       axis={axis.labels}
       legend={[
-        { label: 'Value', color: 'var(--accent)', isLine: true },
+        // A grouped rule has no single value.
+        ...(series.some((value) => value !== null) ? [{ label: 'Value', color: 'var(--accent)', isLine: true }] : []),
         ...(limit === null ? [] : [{ label: 'Threshold', color: 'var(--error)', isLine: true }]),
         { label: 'Firing', color: 'color-mix(in srgb, var(--error) 30%, transparent)' },
       ]}
