@@ -1,13 +1,14 @@
 /** The tail view: traces as they arrive, newest first. The list pauses on hover, focus or scroll. */
 import '../traces/traces.css';
 import './tail.css';
-import { useEffect, useRef, useState } from 'preact/hooks';
-import { replaceParameters, currentLocation } from '../../router.ts';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { replaceParameters, currentLocation, formatUrl, getEntryState, setEntryState } from '../../router.ts';
 import { ApiError } from '../../api.ts';
 import { useSearchBox } from '../../search-box/search-box.tsx';
 import { clusterStatus, clusterError } from '../../cluster-status.ts';
-import { pluralize, formatTime } from '../../format.ts';
+import { capitalize, pluralize, formatTime } from '../../format.ts';
 import { useShortcuts } from '../../shortcuts.ts';
+import { onTracesDeleted } from '../../shared/deleted-traces.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { Card, EmptyState, PageHeader } from '../../shared/layout.tsx';
 import { settings } from '../../settings.ts';
@@ -15,54 +16,68 @@ import { NodeDownBanner } from '../cluster/node-down-banner.tsx';
 import { createBarScale } from '../traces/bar-scale.ts';
 import { QueryErrorMessage } from '../traces/query-error.tsx';
 import { ColumnHeaders, ServiceLegend, TraceRow } from '../traces/trace-row.tsx';
-import {
-  emptyTail,
-  followTail,
-  isReconnecting,
-  maxLines,
-  type TailLine,
-  resumeCursor,
-  getSamplingRatio,
-  type TailState,
-} from './tail-stream.ts';
+import { type CountAccuracy, listTraces, TailFeed, type TailState } from './tail-stream.ts';
+
+interface TailVisit {
+  readonly feed: TailFeed;
+  /** The paused list and its position, if the user has scrolled it. */
+  scrolled: { readonly tail: TailState; readonly top: number } | null;
+}
+
+/** Outlives the view, so that it continues with the same rows after the user has opened a trace. */
+let lastVisit: TailVisit | null = null;
+onTracesDeleted(() => (lastVisit = null));
+
+/** Continues the last visit after Back. A new history entry starts a new one, without a backlog. */
+function resumeVisit(q: string): TailVisit {
+  if (lastVisit?.feed.query !== q || getEntryState('hasTail') === null)
+    lastVisit = { feed: new TailFeed(q, currentLocation.peek().parameters['after'] ?? null), scrolled: null };
+  setEntryState('hasTail', true);
+  return lastVisit;
+}
 
 export function TailView() {
   const { q = '' } = currentLocation.value.parameters;
-  const [error, setError] = useState<unknown>(null);
-  const [attempt, setAttempt] = useState(0);
-  const [tail, setTail] = useState(emptyTail);
-  /** The snapshot shown while paused, or null while live. */
-  const [pausedTail, setPausedTail] = useState<TailState | null>(null);
-  const pageRef = useRef<HTMLDivElement>(null);
-  const latestTail = useRef(tail);
-  latestTail.current = tail;
-
   useSearchBox({
     label: 'Filter traces, for example service:checkout error',
     text: q,
     isQuery: true,
-    onEnter: (text) => replaceParameters({ q: text || null }),
+    onEnter: (text) => replaceParameters({ q: text || null, after: null }),
   });
+  return <Tail key={q} q={q} />;
+}
+
+function Tail({ q }: { readonly q: string }) {
+  const [visit] = useState(() => resumeVisit(q));
+  const { feed } = visit;
+  const [error, setError] = useState<unknown>(null);
+  const [attempt, setAttempt] = useState(0);
+  /** The snapshot shown while paused, or null while live. */
+  const [pausedTail, setPausedTail] = useState(visit.scrolled?.tail ?? null);
+  const pageRef = useRef<HTMLDivElement>(null);
+  useLayoutEffect(() => {
+    if (visit.scrolled !== null) pageRef.current?.scrollTo({ top: visit.scrolled.top });
+  }, []);
   useEffect(() => {
-    resumeCursor.value = currentLocation.peek().parameters['after'] ?? null;
     setError(null);
-    setTail(emptyTail);
-    setPausedTail(null);
     return runWhileVisible(
-      (signal) =>
-        void followTail(q, setTail, signal).catch((streamError: unknown) => signal.aborted || setError(streamError)),
+      (signal) => void feed.follow(signal).catch((streamError: unknown) => signal.aborted || setError(streamError)),
     );
-  }, [q, attempt]);
+  }, [attempt]);
 
   /** Whether the list is paused only because of the pointer. */
   const isPausedByHover = useRef(false);
   const pause = (): void => {
     isPausedByHover.current = false;
-    setPausedTail((previous) => previous ?? latestTail.current);
+    setPausedTail((previous) => previous ?? feed.state.peek());
   };
   const resume = (): void => {
     setPausedTail(null);
     pageRef.current?.scrollTo({ top: 0 });
+  };
+  const handleScroll = (top: number): void => {
+    visit.scrolled = top > 0 ? { tail: pausedTail ?? feed.state.peek(), top } : null;
+    if (top > 0) pause();
   };
   const handlePointerEnter = (): void => {
     if (pausedTail !== null) return;
@@ -75,7 +90,7 @@ export function TailView() {
   };
   const isNodeDown = clusterError.value?.code === 'no-answer';
   // Put the cursor in the URL, so that another node can resume without a gap.
-  useEffect(() => replaceParameters({ after: isNodeDown ? resumeCursor.peek() : null }), [isNodeDown]);
+  useEffect(() => replaceParameters({ after: isNodeDown ? feed.cursor : null }), [isNodeDown]);
   useShortcuts({ pause: () => (pausedTail === null ? pause() : resume()), resume });
 
   if (error instanceof ApiError && error.position !== null)
@@ -84,18 +99,21 @@ export function TailView() {
         <QueryErrorMessage query={q} error={error} />
       </div>
     );
-  const { lines } = pausedTail ?? tail;
-  const getBarWidth = createBarScale(lines.flatMap((line) => ('note' in line ? [] : [Number(line.durationNs)])));
-  const newTraceCount = pausedTail === null ? 0 : countNewTraces(tail.lines, pausedTail.lines);
+  const tail = pausedTail ?? feed.state.value;
+  const { lines } = tail;
+  const traces = listTraces(lines);
+  const getBarWidth = createBarScale(traces.map(({ durationNs }) => Number(durationNs)));
+  const { traceCount: liveCount, accuracy: liveAccuracy } = feed.state.value;
+  const newTraceCount = liveCount - tail.traceCount;
   return (
-    <div ref={pageRef} class="page tail" onScroll={({ currentTarget }) => currentTarget.scrollTop > 0 && pause()}>
+    <div ref={pageRef} class="page tail" onScroll={({ currentTarget }) => handleScroll(currentTarget.scrollTop)}>
       <PageHeader
-        title={describeTail(q, pausedTail ?? tail)}
+        title={describeTail(q, tail)}
         actions={
           <>
             <span role="status">
               {pausedTail === null ? (
-                isNodeDown || isReconnecting.value || error !== null ? (
+                isNodeDown || feed.isReconnecting.value || error !== null ? (
                   <span class="badge warn">Disconnected</span>
                 ) : (
                   <span class="badge good">Live</span>
@@ -103,9 +121,7 @@ export function TailView() {
               ) : (
                 <span class="badge warn">
                   Paused
-                  {newTraceCount === 0
-                    ? ''
-                    : ` · ${newTraceCount >= maxLines ? 'at least ' : ''}${pluralize(newTraceCount, 'new trace')}`}
+                  {newTraceCount === 0 ? '' : ` · ${formatTraceCount(newTraceCount, liveAccuracy, 'new trace')}`}
                 </span>
               )}
             </span>
@@ -114,12 +130,14 @@ export function TailView() {
             </button>
           </>
         }
-      />
+      >
+        <MissedTraces q={q} count={tail.traceCount - traces.length} accuracy={tail.accuracy} />
+      </PageHeader>
       {isNodeDown && clusterStatus.value !== null ? <NodeDownBanner status={clusterStatus.value} /> : null}
       {error === null ? null : <ErrorMessage error={error} retry={() => setAttempt(attempt + 1)} />}
       <Card isFlush>
-        <ServiceLegend traces={lines.flatMap((line) => ('note' in line ? [] : [line]))} />
-        {lines.length === 0 ? null : <ColumnHeaders />}
+        <ServiceLegend traces={traces} />
+        {traces.length === 0 ? null : <ColumnHeaders />}
         {lines.length === 0 ? (
           <EmptyState title={q === '' ? 'Waiting for traces' : 'Waiting for matching traces'}>
             <p>New traces appear here as soon as they are stored.</p>
@@ -159,16 +177,37 @@ export function TailView() {
   );
 }
 
-function describeTail(q: string, tail: TailState): string {
-  const subject = q === '' ? 'new traces' : 'matching traces';
-  const ratio = getSamplingRatio(tail);
-  if (tail.isTruncated || (ratio > 1 && ratio < 2)) return `Showing a sample of ${subject} as they arrive.`;
-  return `Showing ${ratio === 1 ? '' : `about 1 in ${Math.round(ratio)} `}${subject} as they arrive.`;
+const countPrefixes: Readonly<Record<CountAccuracy, string>> = {
+  exact: '',
+  estimate: 'about ',
+  'lower-bound': 'at least ',
+};
+
+const formatTraceCount = (count: number, accuracy: CountAccuracy, noun: string): string =>
+  countPrefixes[accuracy] + pluralize(count, noun);
+
+function describeTail(q: string, { traceCount, accuracy }: TailState): string {
+  const noun = q === '' ? 'trace' : 'matching trace';
+  return traceCount === 0 ? 'Tail' : `${capitalize(formatTraceCount(traceCount, accuracy, noun))} received`;
 }
 
-function countNewTraces(lines: readonly TailLine[], pausedLines: readonly TailLine[]): number {
-  const seenTraceIds = new Set(pausedLines.map((line) => ('note' in line ? '' : line.traceId)));
-  return lines.filter((line) => !('note' in line) && !seenTraceIds.has(line.traceId)).length;
+interface MissedTracesProps {
+  readonly q: string;
+  /** The traces that the node left out, or that newer ones have pushed off the list. */
+  readonly count: number;
+  readonly accuracy: CountAccuracy;
+}
+
+function MissedTraces({ q, count, accuracy }: MissedTracesProps) {
+  if (count === 0 && accuracy === 'exact') return null;
+  return (
+    <p class="sentence">
+      {count === 0
+        ? 'Not all traces could be examined, so some may be missing.'
+        : `${capitalize(formatTraceCount(count, accuracy, 'trace'))} ${count === 1 ? 'is' : 'are'} not shown.`}{' '}
+      <a href={formatUrl({ path: '/ui/', parameters: q === '' ? {} : { q } })}>Search all traces</a>
+    </p>
+  );
 }
 
 /**
