@@ -276,7 +276,8 @@ describe('with known calls in a past hour', () => {
     const page = await browser.open(`${node.url}/ui/services?${period}`);
     // 360 calls in an hour, although they began only after 40 minutes.
     const expectedCells = ['0.10/s', '0%', '~1.10 s', '~1.10 s'];
-    await expect.poll(() => readCells(page, /^checkout/)).toEqual(expectedCells);
+    await page.getByRole('heading', { name: /^3 services, \d/ }).waitFor();
+    expect(await readCells(page, /^checkout/)).toEqual(expectedCells);
     expect((await readCells(page, /^cron/))[0]).toBe('3');
     await page.getByText('Percentiles (~) are estimates').waitFor();
     await page.getByRole('link', { name: 'checkout', exact: true }).click();

@@ -49,6 +49,7 @@ const readScrollTop = (page: Page): Promise<unknown> => page.evaluate("document.
 
 test('streams new traces, and buffers them while paused', async () => {
   const page = await browser.open(`${cluster.client('n1').url}/ui/`);
+  await page.getByRole('heading', { level: 1 }).waitFor();
   // `4` opens the live tail, Space pauses it, and `r` resumes it.
   await Promise.all([page.waitForResponse(/\/api\/v1\/tail/), page.keyboard.press('4')]);
   await page.getByText('appear here as soon as they are stored').waitFor();

@@ -1,7 +1,8 @@
 /** Loads the tokens and cost of a story. They cover the whole search, and not only the pages that are loaded. */
 import type { ApiResponse } from '../../../src/api/v1/client-types.ts';
-import { getJson, type QueryParameters } from '../../api.ts';
+import type { QueryParameters } from '../../api.ts';
 import { pluralize } from '../../format.ts';
+import { getLongJson } from '../../long-query.ts';
 import { useRequest } from '../../shared/use-request.ts';
 import { describeCost, fetchTracesUsage } from '../../trace/agents/cost.tsx';
 import { describeTokens } from '../../trace/agents/run-summary.ts';
@@ -21,7 +22,7 @@ const maxStoryTraces = 1_000;
 /** `hasMore` is whether `search` has later traces than the `loaded` ones. */
 export function useStoryUsage(search: QueryParameters, loaded: readonly StoryTrace[], hasMore: boolean): StoryUsage {
   const listRequest = useRequest(hasMore && loaded.some(isTurn) ? 'list' : null, (signal) =>
-    getJson<ApiResponse<'searchTraces'>>('/api/v1/traces', { ...search, limit: maxStoryTraces }, signal),
+    getLongJson<ApiResponse<'searchTraces'>>('/api/v1/traces', { ...search, limit: maxStoryTraces }, { signal }),
   );
   const list = listRequest.value;
   const traces = [...new Map([...(list?.traces ?? []), ...loaded].map((trace) => [trace.traceId, trace])).values()];
