@@ -7,8 +7,9 @@ import { crc32 } from '../platform/digest.ts';
 import { formatQuery } from '../query/language/format-query.ts';
 import type { Query } from '../query/language/query.ts';
 import { areOperandIndexesValid, ensureRanked } from '../query/search/ranking.ts';
+import type { ScorePosition } from '../query/search/scored-traces.ts';
 import type { SearchPosition } from '../query/search/search.ts';
-import type { TimeRangeNs } from '../query/time/time-range.ts';
+import { allTime, type TimeRangeNs } from '../query/time/time-range.ts';
 import { asIndex } from '../raft/types.ts';
 import type { LocalBlockId } from '../store/blocks/block-format.ts';
 import type { ReadSnapshot } from './views/read-snapshot.ts';
@@ -66,10 +67,7 @@ export function decodePageToken({ query, after }: { query: Query; after: string 
       text,
     ) ?? [];
   if (queryHash === undefined) throw createInvalidTokenError();
-  if (Number(queryHash) !== hashQuery(query))
-    throw badRequest(
-      'the `after` cursor belongs to a different query: omit it, or repeat the query from the previous page',
-    );
+  requireSameQuery(queryHash, query);
   const operandIndexes = operands === '' ? [] : operands.split('.').map(Number);
   if (!areOperandIndexesValid(ensureRanked(query.traces), operandIndexes)) throw createInvalidTokenError();
   return {
@@ -83,6 +81,37 @@ export function decodePageToken({ query, after }: { query: Query; after: string 
       ...(BigInt(scanToNs) >= lookupFlag && { looksUpRecords: true }),
     },
   };
+}
+
+/** The content of a page token of the longest or the oldest traces. Their pages share no snapshot. */
+export interface OrderContinuation {
+  readonly time: TimeRangeNs;
+  readonly after: ScorePosition;
+}
+
+export const encodeOrderToken = (query: Query, order: string, { time, after }: OrderContinuation): string =>
+  Buffer.from([order, hashQuery(query), time.fromNs, time.toNs, after.score, after.traceId].join(' ')).toString(
+    'base64url',
+  );
+
+/** Throws `bad-request` if the token is malformed, or belongs to another query or order. */
+export function decodeOrderToken(query: Query, order: string, token: string): OrderContinuation {
+  const text = Buffer.from(token, 'base64url').toString('latin1');
+  const [, tokenOrder, queryHash = '', fromNs = '', toNs = '', score = '', traceId = ''] =
+    /^([a-z]+) (\d{1,10}) (\d{1,20}) (\d{1,20}) (-?\d{1,20}) ([\da-f]{32})$/.exec(text) ?? [];
+  if (tokenOrder !== order) throw createInvalidTokenError();
+  requireSameQuery(queryHash, query);
+  const time = { fromNs: BigInt(fromNs), toNs: BigInt(toNs) };
+  const isStartValid = order !== 'oldest' || -BigInt(score) <= time.toNs;
+  if (time.fromNs > time.toNs || time.toNs > allTime.toNs || !isStartValid) throw createInvalidTokenError();
+  return { time, after: { score: BigInt(score), traceId } };
+}
+
+function requireSameQuery(queryHash: string, query: Query): void {
+  if (Number(queryHash) !== hashQuery(query))
+    throw badRequest(
+      'the `after` cursor belongs to a different query: omit it, or repeat the query from the previous page',
+    );
 }
 
 export const createInvalidTokenError = (): QuorateError =>

@@ -1,13 +1,12 @@
-/**
- * Finds the longest or the oldest traces in a time range. The result is a single page, because every candidate must be
- * considered before the first one is known.
- */
+/** Finds the longest or the oldest traces in a time range. Each page ranks the traces that are stored when it is read. */
 import { mergeGaps } from '../../common/gaps.ts';
 import { nsPerMs } from '../../common/units.ts';
 import { hasOnlySpanConditions } from '../../query/language/query-rewrites.ts';
-import { findLongestRemoteTraces, findLongestTraces, type OrderedTraces } from '../../query/search/longest-traces.ts';
+import { findLongestRemoteTraces, findLongestTraces } from '../../query/search/longest-traces.ts';
 import { findOldestTraces } from '../../query/search/oldest-traces.ts';
+import type { OrderedTraces, ScorePosition } from '../../query/search/scored-traces.ts';
 import type { SearchOptions } from '../../query/search/search.ts';
+import { decodeOrderToken, encodeOrderToken } from '../../service/page-token.ts';
 import { expectsArchive } from '../../service/read-sources.ts';
 import type { Freshness } from '../../service/views/consistency.ts';
 import type { SearchCriteria, SearchPageEnd, SearchPageRequest } from '../../service/searches.ts';
@@ -15,13 +14,42 @@ import type { TraceReadApi } from '../../service/trace-store.ts';
 import { type SearchViewRequest, withSourcesView } from './search-view.ts';
 import { mergeDurations } from '../../common/duration-histogram.ts';
 
+type Order = 'longest' | 'oldest';
+type Sources = Omit<SearchViewRequest, keyof SearchCriteria>;
+type OrderedPage = Pick<OrderedTraces, 'traces'> & { readonly end: SearchPageEnd } & Freshness;
+
+/** A truncated page has no cursor, because the traces that it lacks may precede its last one. */
+export async function readOrderedPage(
+  order: Order,
+  { after: token, ...request }: SearchPageRequest,
+  reads: TraceReadApi,
+  sources: Sources,
+): Promise<OrderedPage> {
+  const { query, limit } = request;
+  const continuation = token === null ? null : decodeOrderToken(query, order, token);
+  const time = continuation?.time ?? request.time;
+  // One extra trace shows whether there is another page.
+  const page = await findOrderedTraces(
+    order,
+    { ...request, time, limit: limit + 1 },
+    reads,
+    sources,
+    continuation?.after,
+  );
+  const after = page.traces.length > limit && !page.end.isTruncated ? page.traces[limit - 1] : undefined;
+  const next = after === undefined ? null : encodeOrderToken(query, order, { time, after });
+  return { ...page, traces: page.traces.slice(0, limit), end: { ...page.end, next } };
+}
+
+/** Returns the first `limit` traces, without a cursor. */
 export async function findOrderedTraces(
-  order: 'longest' | 'oldest',
-  { query: { traces }, time, limit, visit }: SearchPageRequest,
+  order: Order,
+  { query: { traces }, time, limit, visit }: Omit<SearchPageRequest, 'after'>,
   { searches, statistics }: TraceReadApi,
-  sources: Omit<SearchViewRequest, keyof SearchCriteria>,
-): Promise<Pick<OrderedTraces, 'traces'> & { readonly end: SearchPageEnd } & Freshness> {
-  const criteria = { traces, time, limit };
+  sources: Sources,
+  after?: ScorePosition,
+): Promise<OrderedPage> {
+  const criteria = { traces, time, limit, after };
   const rangeMs = { fromMs: Number(time.fromNs / nsPerMs), toMs: Number(time.toNs / nsPerMs) + 1 };
   // Cells and archives have no duration column to rank. The durations of the log suffice to choose a threshold.
   const baselines =

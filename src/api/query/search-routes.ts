@@ -1,9 +1,8 @@
 /**
- * `GET /api/v1/traces?q=...`: the traces that match a query, newest first, in pages (docs/http.md). A JSON page is sent
+ * `GET /api/v1/traces?q=...`: the traces that match a query, in pages (docs/http.md). A JSON page is sent
  * once it is complete. With NDJSON, each trace is sent as soon as it is found, unless the request has a `timeout`.
  */
 import type { FastifyInstance, FastifyReply } from 'fastify';
-import { badRequest } from '../../common/errors.ts';
 import { formatGapFields } from '../../common/gap-encoding.ts';
 import { type Gap, mergeGaps } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
@@ -18,7 +17,7 @@ import { ndjsonContentType, sendStream, onCancel, onDisconnect } from '../http/s
 import { noPrices } from '../prices/prices.ts';
 import { setReadHeaders } from './freshness.ts';
 import { type HeaderSink, listPageGaps, markGaps } from './gap-responses.ts';
-import { findOrderedTraces } from './ordered-traces.ts';
+import { readOrderedPage } from './ordered-traces.ts';
 import { createTraceDetails } from './trace-details.ts';
 import { createRouter, type ResponseBody } from '../v1/route.ts';
 import { routes } from '../v1/routes.ts';
@@ -34,8 +33,6 @@ export async function searchRoutes(
   const serve = createRouter(server, clock);
   serve(routes.searchTraces, async ({ query, nowMs, request }, reply) => {
     const { consistency, order, archive } = query;
-    if (order !== 'newest' && request.query['after'] !== undefined)
-      throw badRequest(`order=${order} returns a single page: raise limit instead of using after`);
     if (request.headers[requireArchiveHeader] !== undefined) await store.requireArchiveAccess?.(consistency);
     const scope = resolveSearchScope(query, nowMs);
     const baseRequest = { ...scope, after: query.after, limit: query.limit, timeBudgetMs: limits.searchWorkMs };
@@ -66,7 +63,7 @@ export async function searchRoutes(
       const { search, formatTrace } = prepareSearch();
       // An archive search needs its own permit, and a pin that lasts for the whole page.
       const { traces, end, ...freshness } = await (order !== 'newest'
-        ? findOrderedTraces(order, search, reads, { archive, consistency, clientSearches: scopedReads.searches })
+        ? readOrderedPage(order, search, reads, { archive, consistency, clientSearches: scopedReads.searches })
         : sources.readPage((sources.includesArchive ? scopedReads : reads).searches, search, consistency));
       setReadHeaders(headers, store.id, freshness);
       markGaps(headers, listPageGaps(end));

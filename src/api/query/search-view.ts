@@ -1,4 +1,4 @@
-/** Runs the searches that have a single page, on the sources that their time range needs. */
+/** Runs the searches whose pages share no snapshot, on the sources that their time range needs. */
 import type { Gap } from '../../common/gaps.ts';
 import { limits } from '../../common/limits.ts';
 import type { SearchOptions } from '../../query/search/search.ts';

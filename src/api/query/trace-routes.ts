@@ -94,13 +94,15 @@ export async function traceRoutes(
     const contents = !isJson && headers[storedRecordsHeader] !== undefined ? 'both' : 'spans';
     const { trace, consistency } = await readPage(lookup, reply, { contents, suffix: '' });
     const { traceId } = lookup.params;
-    if (trace === null)
-      throw new QuorateError(
-        'not-found',
+    if (trace === null) {
+      const message =
         consistency === 'linearizable'
-          ? `trace ${traceId} not found: the ID may be wrong, or the trace may have expired or been deleted; a trace that has only log records is at /api/v1/traces/TRACE_ID/logs`
-          : `trace ${traceId} not found on this node: check the ID or try another node; the trace may also have expired, or have only log records (see /api/v1/traces/TRACE_ID/logs)`,
-      );
+          ? `trace ${traceId} not found: the ID may be wrong, or the trace may have expired or been deleted`
+          : `trace ${traceId} not found on this node: check the ID or try another node; the trace may also have expired`;
+      const hint =
+        contents === 'both' ? '' : `; if it has only log records, they are at /api/v1/traces/${traceId}/logs`;
+      throw new QuorateError('not-found', message + hint);
+    }
     const body = isJson ? await json.encode(trace, { includesProvenance: true }) : trace;
     void reply.type(isJson ? 'application/json' : protobufContentType);
     return typeof body === 'string' || body instanceof Uint8Array ? reply.send(body) : sendStream(reply, body);

@@ -147,7 +147,7 @@ export const readRoutes = {
       ...durationRange,
       order: enumField(
         ['newest', 'oldest', 'longest'],
-        'The sort order. `oldest` and `longest` return a single page, and cannot be combined with `after`.',
+        'The sort order. `oldest` and `longest` rank each trace by its earliest or longest matching span.',
       ),
       columns: field(
         optionalString,

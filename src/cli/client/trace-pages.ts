@@ -47,7 +47,7 @@ export class TracePager {
   gaps: readonly Gap[] = [];
   /** Whether the log has no further matches, and the next page comes from the archive. */
   isArchiveNext = false;
-  /** Whether a search with `order`, which has a single page, has timed out. */
+  /** Whether a search with `order` has timed out. It cannot be continued. */
   isRankingIncomplete = false;
 
   constructor(url: string, parameters: SearchParameters) {

@@ -7,37 +7,49 @@ import { nsPerMs } from '../../common/units.ts';
 import { TraceMatcher } from '../filter/trace-matcher.ts';
 import { getPrimarySpanCondition, hasOnlySpanConditions } from '../language/query-rewrites.ts';
 import type { TraceCondition } from '../language/query.ts';
+import { toRecordCondition } from '../language/record-condition.ts';
 import type { ReadView } from '../read-view.ts';
-import type { TimeRangeNs } from '../time/time-range.ts';
-import type { OrderedTraces } from './longest-traces.ts';
+import { intersectTimeRanges, type TimeRangeNs, toRecordTimeRange } from '../time/time-range.ts';
 import { ensureRanked } from './ranking.ts';
-import { findScoredTraces } from './scored-traces.ts';
-import type { RankedSummary, SearchOptions, SearchRequest } from './search.ts';
+import {
+  findScoredTraces,
+  type OrderedTraces,
+  type OrderRequest,
+  type ScoredSummary,
+  type Scoring,
+} from './scored-traces.ts';
+import type { SearchOptions, SearchRequest } from './search.ts';
 
 /** A prefix may have up to this many times `limit` traces. */
 const overfetchFactor = 4;
 
-export async function findOldestTraces(
-  { traces, time, limit }: Pick<SearchRequest, 'traces' | 'time' | 'limit'>,
-  options: SearchOptions,
-): Promise<OrderedTraces> {
-  const computeScore = ({ startNs }: { readonly startNs: bigint }): number => Number(time.fromNs - startNs);
-  const earliestNs = findEarliestStartNs(time, options);
+const byStart: Scoring = { scoreSpan: ({ startNs }) => -startNs, scoreRank: (rankNs) => -rankNs };
+
+export async function findOldestTraces(request: OrderRequest, options: SearchOptions): Promise<OrderedTraces> {
+  const { traces, time, limit, after } = request;
+  const isExact = hasOnlySpanConditions(traces) || countTimeBoundedGroups(ensureRanked(traces)) === 1;
+  const remainingTime = after === undefined ? time : intersectTimeRanges(time, { ...time, fromNs: -after.score });
+  const earliestNs = findEarliestStartNs(remainingTime, options);
+  // If the scan is for the primary condition, it can skip the earlier pages, except for records that precede their span.
+  const scannedTime = toRecordCondition(traces) === null ? remainingTime : toRecordTimeRange(remainingTime);
+  const skipsEarlierPages = isExact && scannedTime.fromNs > time.fromNs;
   /** The prefix up to `lowNs` has too few traces, and the prefix up to `highNs` too many. */
   let [lowNs, highNs, toNs] = [earliestNs - 1n, time.toNs, time.toNs];
   for (;;) {
     // A single instant cannot be subdivided, so read all of its traces.
     const maxTraces = highNs - lowNs <= 1n ? Infinity : overfetchFactor * limit;
-    const prefixRequest = { traces, time: { fromNs: time.fromNs, toNs }, limit: maxTraces };
-    const { searchedToNs, isTruncated, ...result } = await findScoredTraces(prefixRequest, computeScore, options);
+    const prefixRequest = {
+      ...request,
+      time: { fromNs: time.fromNs, toNs },
+      limit: maxTraces,
+      ...(skipsEarlierPages && { scanTime: { fromNs: scannedTime.fromNs, toNs } }),
+    };
+    const { searchedToNs, isTruncated, ...result } = await findScoredTraces(prefixRequest, byStart, options);
     const isComplete = searchedToNs === null;
     if (isTruncated || (isComplete && toNs === time.toNs))
       return { isTruncated, traces: result.traces.slice(0, limit) };
     if (isComplete && result.traces.length >= limit) {
-      const isExact = hasOnlySpanConditions(traces) || countTimeBoundedGroups(ensureRanked(traces)) === 1;
-      const oldest = isExact
-        ? result.traces
-        : await findTracesStartingInPrefix({ traces, time, limit }, toNs, computeScore, options);
+      const oldest = isExact ? result.traces : await findTracesStartingInPrefix(request, toNs, options);
       return { isTruncated: oldest === null, traces: (oldest ?? result.traces).slice(0, limit) };
     }
     if (isComplete) lowNs = toNs;
@@ -65,11 +77,10 @@ function countTimeBoundedGroups(query: TraceCondition): number {
  * with null if the deadline passes.
  */
 async function findTracesStartingInPrefix(
-  { traces, time, limit }: Pick<SearchRequest, 'traces' | 'time' | 'limit'>,
+  { traces, time, limit, after }: OrderRequest,
   toNs: bigint,
-  computeScore: (span: { readonly startNs: bigint }) => number,
   options: SearchOptions,
-): Promise<readonly RankedSummary[] | null> {
+): Promise<readonly ScoredSummary[] | null> {
   const matcher = new TraceMatcher(ensureRanked(traces), time);
   const matchingIds = new Set<string>();
   const visit: NonNullable<SearchOptions['visit']> = function* (traceId, found): Generator<void, void, void> {
@@ -84,7 +95,7 @@ async function findTracesStartingInPrefix(
   ];
   for (let maxTraces = overfetchFactor ** 2 * limit; ; maxTraces *= overfetchFactor)
     for (const request of requests) {
-      const result = await findScoredTraces({ ...request, limit: maxTraces }, computeScore, { ...options, visit });
+      const result = await findScoredTraces({ ...request, limit: maxTraces, after }, byStart, { ...options, visit });
       if (result.isTruncated) return null;
       if (result.searchedToNs === null) return result.traces.filter(({ traceId }) => matchingIds.has(traceId));
     }

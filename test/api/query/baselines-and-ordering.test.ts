@@ -105,6 +105,39 @@ test('order=oldest sorts by start time, however many traces start in one minute'
   expect(await listOldest('service:nobody', 5)).toEqual([]);
 });
 
+interface Page {
+  readonly traces: readonly { readonly traceId: string }[];
+  readonly next: string | null;
+}
+
+// Many `POST` spans have the same duration, and six traces start at each instant.
+test.each(
+  ['longest', 'oldest'].flatMap((order) =>
+    ['', 'operation:POST', 'server.address=bank1', '{operation:POST} {root >100ms}'].map((q) => [order, q]),
+  ),
+)('the pages of order=%s for "%s" add up to the whole ranking', async (order, q) => {
+  const getIds = ({ traces }: Page): string[] => traces.map(({ traceId }) => traceId);
+  const whole = await fetchJson<Page>('traces', { q, order, limit: '1000' });
+  expect(whole.next).toBeNull();
+  expect(getIds(whole).toSorted()).toEqual(getIds(await fetchJson('traces', { q, limit: '1000' })).toSorted());
+  const pages = [await fetchJson<Page>('traces', { q, order, limit: '25' })];
+  for (let after = pages[0]?.next; after != null && pages.length < 20; after = pages.at(-1)?.next)
+    pages.push(await fetchJson('traces', { q, order, limit: '25', after }));
+  expect(pages.flatMap(getIds)).toEqual(getIds(whole));
+  expect(pages).toHaveLength(Math.ceil(whole.traces.length / 25));
+});
+
+test.each([{ order: 'oldest' }, { order: 'newest' }, { q: 'error' }])(
+  'rejects the cursor of order=longest with %j',
+  async (changes) => {
+    const parameters = { q: 'root', order: 'longest', limit: '1' };
+    const { next } = await fetchJson<Page>('traces', parameters);
+    expect(await fetchJson('traces', { ...parameters, ...changes, after: next ?? '' })).toMatchObject({
+      error: { code: 'bad-request', message: expect.stringContaining('cursor') },
+    });
+  },
+);
+
 test('order=oldest finds a trace whose two matching spans start far apart', async () => {
   const otherNode = await TestNode.start();
   onTestFinished(() => otherNode.stop());
@@ -181,8 +214,8 @@ test.each([
   ['usual', { at: 'noon' }, 'at must be a time'],
   ['usual', { query: 'Order' }, 'unknown parameter "query"'],
   ['traces', { order: 'shortest' }, 'order must be newest, oldest or longest'],
-  ['traces', { order: 'longest', after: 'x' }, 'order=longest returns a single page'],
-  ['traces', { order: 'oldest', after: 'x' }, 'order=oldest returns a single page'],
+  ['traces', { order: 'longest', after: 'x' }, 'invalid `after` cursor'],
+  ['traces', { order: 'oldest', after: 'x' }, 'invalid `after` cursor'],
   ['traces', { columns: 'a,b,c,d,e,f,g,h,i' }, 'columns must list at most 8 attributes'],
   ['traces', { matching: '0' }, 'matching must be a number of spans from 1 to 1000'],
 ])('rejects %s with %j', async (path, parameters, message) => {

@@ -24,7 +24,11 @@ import { EngineCluster, openNode, packingNode } from './engine-cluster.ts';
 import { getStartNs, type JoinedSpan, listCounted, matchesStoredSpan, searchStoredSpans } from './naive-store.ts';
 import { attributeKeys, nowNs, RandomWorkload, serviceNames, tenantNames, workloadMinutes } from './random-workload.ts';
 import { hasAttribute } from '../../../src/query/language/record-condition.ts';
-import { findLongestTraces } from '../../../src/query/search/longest-traces.ts';
+import { findLongestRemoteTraces, findLongestTraces } from '../../../src/query/search/longest-traces.ts';
+import { findOldestTraces } from '../../../src/query/search/oldest-traces.ts';
+import type { OrderedTraces, OrderRequest, ScoredSummary } from '../../../src/query/search/scored-traces.ts';
+import type { SearchOptions } from '../../../src/query/search/search.ts';
+import { mergeDurations } from '../../../src/common/duration-histogram.ts';
 import { SearchJoin } from '../../../src/query/search/search-join.ts';
 
 const seedCount = Number(process.env['ENGINE_SEEDS'] ?? (isDeep ? 20 : 5));
@@ -138,6 +142,24 @@ async function checkLongest({ random, api, spans, traces, time, label }: Trial):
   expect(new Set(result.traces.map(({ traceId }) => traceId)).size, label).toBe(result.traces.length);
 }
 
+/** The pages after any trace of a ranking must continue it. */
+async function checkOrderedPages({ random, api, traces, time, label }: Trial): Promise<void> {
+  const findRemote = (request: OrderRequest, view: SearchOptions): Promise<OrderedTraces> =>
+    findLongestRemoteTraces(request, mergeDurations([]), view);
+  const find = random.pick([findLongestTraces, findOldestTraces, findRemote]);
+  const readPage = async (limit: number, after?: ScoredSummary): Promise<readonly ScoredSummary[]> =>
+    (await api.searches.withSearchView(Infinity, 'stale', (view) => find({ traces, time, limit, after }, view))).traces;
+  const whole = await readPage(1_000);
+  const limit = random.pick([1, 3]);
+  const skipped = whole.slice(0, random.below(whole.length + 1));
+  const found = [...skipped];
+  for (let page = 0; page < 2; page += 1) found.push(...(await readPage(limit, found.at(-1))));
+  expect(
+    found.map(({ traceId }) => traceId),
+    `${label}, ${find.name}`,
+  ).toEqual(whole.slice(0, skipped.length + 2 * limit).map(({ traceId }) => traceId));
+}
+
 test.each(seeds)('seed %i: joins agree with a naive evaluation of the distinct spans', async (seed) => {
   const [random, covered] = [new SeededRandom(seed), new Set<string>()];
   const cluster = await EngineCluster.launch(
@@ -171,6 +193,8 @@ test.each(seeds)('seed %i: joins agree with a naive evaluation of the distinct s
       await cluster.scheduler.complete(checkSearch(trial));
       if (find.mock.calls.length > 0) covered.add('search');
       await cluster.scheduler.complete(checkLongest(trial));
+      if (round % 3 === 0)
+        await cluster.scheduler.complete(checkOrderedPages({ ...trial, random: new SeededRandom(seed + round) }));
       find.mockClear();
     }
   };

@@ -139,7 +139,7 @@ export const readGapDescriptions: ReadGapDescriptions = {
     example: { kind: 'not-searched', reason: 'search' },
     absentFrom: ['lookups', 'cli'],
     meaning:
-      'A search without pages, such as one with `order=longest` or in the [Jaeger and Zipkin APIs](integrations.md), timed out, so more traces may match.',
+      'A search that cannot be continued, such as one with `order=longest` or in the [Jaeger and Zipkin APIs](integrations.md), timed out, so more traces may match.',
     remedy: 'Narrow the time range.',
   },
   limit: {

@@ -85,7 +85,7 @@ export const searchHit = schemaFor<RankedTrace>()(
 export const searchEnd = object({
   searchedTo: [
     nanoseconds.nullable(),
-    'Spans that started after this time have been searched. Null if the whole range has been searched.',
+    'Spans that started after this time have been searched. Null if the whole range has been searched, and with an `order` other than `newest`.',
   ],
   next: [
     string.nullable(),

@@ -3,7 +3,6 @@ import { pluralize } from '../../../common/format.ts';
 import type { TraceOverview } from '../../../common/api-types.ts';
 import { hasGap, isArchivedGap, isUndecidedGap, listFaults } from '../../../common/gaps.ts';
 import { groupOrderNames } from '../../../common/group-orders.ts';
-import { limits } from '../../../common/limits.ts';
 import { nsPerMs } from '../../../common/units.ts';
 import { connectionSettings } from '../../../config/client-flags.ts';
 import { parseCount, createBooleanSetting, createChoiceSetting } from '../../../config/flag-values.ts';
@@ -127,14 +126,10 @@ export const traceSearch = defineClientCommand({
 type SearchSettings = ClientSettings<typeof searchSettings>;
 
 /** Returns the `order` parameter of the search. Throws ConfigError. */
-function getTraceOrder({ sort, limit }: SearchSettings): 'longest' | null {
+function getTraceOrder({ sort }: SearchSettings): 'longest' | null {
   if (sort === 'calls') return null;
   if (sort !== 'longest')
     throw new ConfigError('--sort requires --by, for example --by service. Only `longest` also sorts traces');
-  if (limit > limits.searchResultsMax)
-    throw new ConfigError(
-      `--sort longest lists at most ${limits.searchResultsMax} traces: use a lower --limit, without --all`,
-    );
   return sort;
 }
 
