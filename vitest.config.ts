@@ -96,6 +96,8 @@ export default defineConfig({
           include: ['test/browser/**/*.test.ts'],
           testTimeout: 120_000,
           hookTimeout: 120_000,
+          // As long as Playwright waits (test/support/browser.ts).
+          expect: { poll: { timeout: 30_000 } },
           maxWorkers: 1,
         },
       },

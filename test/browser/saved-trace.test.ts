@@ -85,6 +85,12 @@ test('opens a saved trace offline, and does not execute markup from its spans', 
   expect(await findAccessibilityViolations(saved)).toEqual([]);
   expect(requests.filter((url) => !url.startsWith('file:'))).toEqual([]);
 
+  await saved.getByRole('button', { name: 'Events (2)' }).click();
+  await expect.poll(() => saved.getByRole('region', { name: 'Events' }).getByRole('listitem').count()).toBe(2);
+  await saved.getByRole('button', { name: 'Flame graph' }).click();
+  await saved.getByRole('tree', { name: 'Flame graph' }).waitFor();
+  await saved.getByRole('button', { name: 'Waterfall' }).click();
+
   // Printing includes all rows, not only the visible ones.
   await saved.evaluate(
     `addEventListener('beforeprint', () => void (document.title = document.querySelector('.printed').textContent))`,

@@ -1,4 +1,5 @@
 /** Tests how the UI identifies traces that are slow relative to their operation. */
+import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type SampleCall, type SampleSpans, createSampleShop } from '../../src/cli/dev/sample/sample-traces.ts';
 import { TestNode } from '../api/test-node.ts';
@@ -59,7 +60,7 @@ test('reports a comparison that has failed, and retries it', async () => {
   await page.getByText('Slow traces more often have card=amex').waitFor();
 });
 
-test('sorts by duration across all matching traces, not only the newest page', async () => {
+test('sorts by duration across all matching traces, and pages through them', async () => {
   const page = await browser.open(`${node.url}/ui/`);
   const rows = page.getByRole('listitem');
   await rows.nth(49).waitFor();
@@ -68,6 +69,66 @@ test('sorts by duration across all matching traces, not only the newest page', a
   await page.getByText('Showing the 50 longest traces.').waitFor();
   expect(await rows.filter({ hasText: 'Report' }).count()).toBe(40);
   await rows.nth(40).filter({ hasText: '1.50 s' }).waitFor();
+  await loadAllRows(page);
+  expect(new Set(await readLinks(page)).size).toBe(140);
+  await page.getByRole('heading', { name: '140 traces, none failed', exact: true }).waitFor();
+});
+
+async function loadAllRows(page: Page): Promise<void> {
+  for (const rowCount of [100, 140]) {
+    await page.getByRole('button', { name: 'Load more' }).click();
+    await page
+      .getByRole('listitem')
+      .nth(rowCount - 1)
+      .waitFor();
+  }
+  await page.getByText('End of results.').waitFor();
+}
+
+const readLinks = (page: Page): Promise<string[]> =>
+  page.evaluate(`Array.from(document.querySelectorAll('.found a'), ({ pathname }) => pathname)`);
+
+test('restores the rows and the position on Back, on reload, from a link and from a saved search', async () => {
+  const page = await browser.open(`${node.url}/ui/?q=service:till`);
+  await loadAllRows(page);
+  const links = await readLinks(page);
+  const row = page.getByRole('listitem').nth(120);
+  await row.scrollIntoViewIfNeeded();
+  const { y = 0 } = (await row.boundingBox()) ?? {};
+  const expectRestored = async (restored: Page): Promise<void> => {
+    await restored.getByRole('heading', { name: /^140 traces/ }).waitFor();
+    await restored.getByText('End of results.').waitFor();
+    expect(await readLinks(restored)).toEqual(links);
+    const current = restored.locator('.found [aria-current]');
+    expect(await current.getByRole('link').getAttribute('href')).toContain(links[120]);
+    await expect.poll(async () => Math.abs(((await current.boundingBox())?.y ?? 0) - y)).toBeLessThan(2);
+  };
+  await row.click();
+  await page.getByRole('treeitem').first().waitFor();
+  // Reading the trace takes two minutes, in which another one arrives.
+  await page.evaluate('{ const now = Date.now; Date.now = () => now() + 120_000; }');
+  const spans: SampleSpans = new Map();
+  shop.encodeTrace(createCall('Refund', 1, 'visa'), Date.now() + 100, spans);
+  await exportSpans(node.url, spans);
+  await page.goBack();
+  await expectRestored(page);
+  await page.reload();
+  await expectRestored(page);
+  await expectRestored(await browser.open(page.url()));
+
+  await page.getByRole('button', { name: 'Refresh' }).click();
+  await page.getByRole('listitem').filter({ hasText: 'Refund' }).waitFor();
+  const range = { from: `${Date.now() - 600_000}000000`, to: `${Date.now()}000000` };
+  await page.goto(`${node.url}/ui/?q=operation:Pay&over=134217728&order=longest&${new URLSearchParams(range)}`);
+  await page.getByText('Saved', { exact: true }).click();
+  await page.getByLabel('Name').fill('Slow pay');
+  await page.keyboard.press('Enter');
+  await page.goto(`${node.url}/ui/`);
+  await page.getByText('Saved', { exact: true }).click();
+  await page.getByRole('button', { name: 'Slow pay', exact: true }).click();
+  await page.getByRole('heading', { name: /^4 traces/ }).waitFor();
+  await expect.poll(() => page.getByRole('list', { name: 'longest first' }).getByRole('listitem').count()).toBe(4);
+  expect(Object.fromEntries(new URL(page.url()).searchParams)).toMatchObject(range);
 });
 
 test('draws no conclusion about slow traces when there is no baseline', async () => {

@@ -1,4 +1,4 @@
-/** End-to-end tests of the span list, span logs, and release markers on the chart. */
+/** End-to-end tests of the span list, searches for IDs, span logs, and release markers on the chart. */
 import { readFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -53,6 +53,29 @@ function createOrder(index: number): readonly object[] {
   ];
 }
 
+const orderIds = ['ORD-17755', '7c9e6679-7425-40de-944b-e07fc1f90ae7', '4000123456789012', '65a1f0c2e4b0a1b2c3d4e5f6'];
+const invoiceSpanId = '00f067aa0ba902b7';
+
+/** One invoice is three days old, and has all the IDs. The other is recent, and longer. */
+function createInvoices(): object {
+  const createSpan = (digit: string, ageMs: number, ms: number): object => ({
+    traceId: digit.repeat(32),
+    name: `Invoice ${digit}`,
+    startTimeUnixNano: `${nowMs - ageMs}000000`,
+    endTimeUnixNano: `${nowMs - ageMs + ms}000000`,
+  });
+  const attributes = [
+    ...orderIds.map((id, index) => stringAttribute(`order.id${index}`, id)),
+    stringAttribute('note', 'Ошибка'),
+    { key: 'ledger', value: { intValue: '9007199254740993' } },
+  ];
+  const spans = [
+    { ...createSpan('c', 3 * 24 * 60 * minuteMs, 5), spanId: invoiceSpanId, attributes },
+    { ...createSpan('d', minuteMs, 9), spanId: 'd'.repeat(16) },
+  ];
+  return { resource: { attributes: [stringAttribute('service.name', 'billing')] }, scopeSpans: [{ spans }] };
+}
+
 beforeAll(async () => {
   logServer = createServer((request, response) => {
     requestedUrls.push(request.url ?? '');
@@ -69,7 +92,9 @@ beforeAll(async () => {
   const exported = await fetch(`${node.url}/v1/traces`, {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
-    body: JSON.stringify({ resourceSpans: Array.from({ length: 30 }, (_, index) => createOrder(index)).flat() }),
+    body: JSON.stringify({
+      resourceSpans: [...Array.from({ length: 30 }, (_, index) => createOrder(index)).flat(), createInvoices()],
+    }),
   });
   expect(exported.status).toBe(200);
 });
@@ -132,6 +157,62 @@ test('lists individual spans with custom columns, a CSV download and a shareable
   await page.getByRole('complementary', { name: 'Span details' }).getByText('card29').waitFor();
   await page.goBack();
   await rows.first().getByText('39.0 ms').waitFor();
+});
+
+test('lists and exports the same traces in every order', async () => {
+  const page = await browser.open(`${node.url}/ui/?q=service:billing`);
+  for (const [current, order, digits] of [
+    ['Newest', 'oldest', 'cd'],
+    ['Oldest', 'longest', 'dc'],
+    ['Longest', 'newest', 'dc'],
+  ] as const) {
+    await page.getByText(current, { exact: true }).click();
+    await page.getByRole('button', { name: `${order} first` }).click();
+    const names = page.getByRole('list', { name: `${order} first` }).locator('.what');
+    await expect.poll(() => names.allInnerTexts()).toEqual(Array.from(digits, (digit) => `Invoice ${digit}`));
+    await page.getByRole('heading', { name: /^2 traces/ }).waitFor();
+    await page.getByText('Actions', { exact: true }).click();
+    const [file] = await Promise.all([
+      page.waitForEvent('download'),
+      page.getByRole('button', { name: 'as OTLP' }).click(),
+    ]);
+    expect((await readFile(await file.path(), 'utf8')).match(/Invoice \w/g)).toHaveLength(2);
+  }
+  await page.getByRole('button', { name: '1h', exact: true }).click();
+  await page.getByRole('heading', { name: /^1 trace/ }).waitFor();
+  await expect.poll(() => page.locator('.found .what').allInnerTexts()).toEqual(['Invoice d']);
+});
+
+test('finds a trace by any ID, and any value within it', async () => {
+  const page = await browser.open(`${node.url}/ui/?from=${nowMs - minuteMs}000000`);
+  const search = async (text: string): Promise<void> => {
+    await page.locator('.box input').fill(text);
+    await page.keyboard.press('Enter');
+  };
+  for (const id of [...orderIds, invoiceSpanId, '9007199254740993']) {
+    await search(id);
+    await page.waitForURL((url) => url.searchParams.get('q')?.startsWith(`*=${id}`) === true);
+    await page.getByRole('heading', { name: /^1 trace, none/ }).waitFor();
+    expect(await page.locator('.found .what').allInnerTexts()).toEqual(['Invoice c']);
+  }
+  await page.getByRole('listitem').click();
+  await page.getByRole('treeitem').waitFor();
+  for (const [text, matchCount] of [
+    ['ошибка', 1],
+    ['ошибки', 0],
+    ['9007199254740993', 1],
+    ['none', 0],
+    [invoiceSpanId, 1],
+  ] as const) {
+    await search(text);
+    await page.getByRole('button', { name: `Matches only (${matchCount})` }).waitFor();
+  }
+  await page.getByRole('complementary', { name: 'Span details' }).getByText(invoiceSpanId).waitFor();
+
+  await page.goto(`${node.url}/ui/trace/${orderIds[3]}`);
+  expect(await page.getByRole('alert').innerText()).not.toContain('/api/');
+  await page.getByRole('link', { name: 'Search attribute values' }).click();
+  await page.getByRole('heading', { name: /^1 trace, none/ }).waitFor();
 });
 
 test("marks a service's releases on its chart", async () => {

@@ -244,15 +244,13 @@ test('finds the attribute that contains a bare word, and suggests operations wit
     for (const key of keys) await page.keyboard.press(key);
   };
   await search('amex', 'Enter');
-  await page.getByRole('button', { name: 'card=amex' }).waitFor();
-  await page.keyboard.press('Enter');
   await page.getByRole('heading', { name: /^5 traces/ }).waitFor();
-  await search('nobody', 'Enter');
-  await page.getByText('no service or operation had this name').waitFor();
-  await page.getByRole('button', { name: '*=nobody' }).waitFor();
-  await page.keyboard.press('Enter');
+  // Part of a value matches nothing, but leads to the whole value.
+  await search('ame', 'Enter');
   await page.getByText('No matching traces').waitFor();
-  expect(page.url()).toContain('q=*%3Dnobody');
+  expect(new URL(page.url()).searchParams.get('q')).toBe('*=ame');
+  await page.getByRole('button', { name: 'card=amex' }).click();
+  await page.getByRole('heading', { name: /^5 traces/ }).waitFor();
   // Tab waits for the suggestions to load.
   await search('operation:1500', 'Tab');
   await expect.poll(() => page.getByRole('combobox').inputValue()).toBe('operation:"Pay 1500" ');

@@ -8,7 +8,7 @@ const distDirectory = join(import.meta.dirname, '../../ui/dist');
 const maxInitialBytes = 60_000;
 const maxLazyBytes = 25_000;
 /** The budget for the complete viewer that a saved trace embeds. It is loaded only when a trace is saved. */
-const maxSavedViewerBytes = 46_800;
+const maxSavedViewerBytes = 51_500;
 const maxTraceWorkerBytes = 25_600;
 
 function getMaxBytes(files: readonly string[]): number {

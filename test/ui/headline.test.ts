@@ -1,7 +1,12 @@
 /** Tests the headline of the traces view, which must count traces, like the list below it. */
 import type { RankedTrace } from '../../src/common/api-types.ts';
 import { expect, test } from 'vitest';
-import { buildTraceHeadline, getCountQualifier, type HeadlineInput } from '../../ui/views/traces/headline.ts';
+import {
+  buildTraceHeadline,
+  describeUncountedTraces,
+  getCountQualifier,
+  type HeadlineInput,
+} from '../../ui/views/traces/headline.ts';
 
 const hourMs = 3_600_000;
 const createTraceAt = (ms: number, errors = 0): RankedTrace => ({
@@ -18,7 +23,7 @@ const lastPage = { searchedTo: null, next: null, truncated: false };
 
 /** `spans` is the chart's count, and `search` holds the listed traces. */
 const createInput = (q: string, spans: number, search: HeadlineInput['search']): HeadlineInput => ({
-  criteria: { q, from: null, to: null, over: null, upTo: null, order: 'newest', columns: '' },
+  criteria: { q, from: `${hourMs}000000`, to: null, over: null, upTo: null, order: 'newest', columns: '' },
   histogram: {
     fromMs: hourMs,
     stepMs: hourMs,
@@ -31,7 +36,7 @@ const createInput = (q: string, spans: number, search: HeadlineInput['search']):
   },
   search,
 });
-const traces = [createTraceAt(hourMs + 5, 3), createTraceAt(hourMs + 1), createTraceAt(hourMs - 9)];
+const traces = [createTraceAt(hourMs + 5, 3), createTraceAt(hourMs + 1)];
 /** Marks the count as an upper bound, as when some exports were resent. */
 const withResentSpans = (input: HeadlineInput): HeadlineInput => ({
   ...input,
@@ -78,12 +83,31 @@ test.each([
     'No traces found so far',
   ],
   [
-    'only older traces match',
-    createInput('a=b', 0, { traces: traces.slice(2), trailer: lastPage }),
-    'No traces in the last hour',
+    'a trace has no root span, and the list is complete',
+    createInput('', 1, { traces, trailer: lastPage }),
+    '2 traces, 1 with errors',
   ],
 ])('counts traces when %s', (_, input, expected) => {
   expect(buildTraceHeadline(input)).toBe(expected);
+});
+
+const older = [createTraceAt(hourMs - 9)];
+test.each([
+  ['a=b', 0, older, lastPage, '1 trace, none with errors'],
+  ['', 2, [...traces, ...older], lastPage, '3 traces, 1 with errors'],
+  ['a=b', 0, older, { ...partialPage, searchedTo: '1' }, 'At least 1 trace'],
+  ['a=b', 2, [...traces, ...older], { ...partialPage, searchedTo: '1' }, '2 traces, 1 with errors (last hour)'],
+  ['', 2_388, traces, partialPage, '2,388 traces, 1 failed (last hour)'],
+])('without a start, counts all rows or names the hour: "%s" with %i spans', (q, spans, listed, trailer, expected) => {
+  const input = createInput(q, spans, { traces: listed, trailer });
+  expect(buildTraceHeadline({ ...input, criteria: { ...input.criteria, from: null } })).toBe(expected);
+});
+
+test('notes the listed traces that a count of root spans omits', () => {
+  const describe = (q: string, trailer: typeof lastPage | typeof partialPage): string =>
+    describeUncountedTraces(createInput(q, 9, { traces, trailer }));
+  expect(describe('', partialPage)).toMatch(/without a root span.* 2\./);
+  expect([describe('', lastPage), describe('a=b', partialPage)]).toEqual(['', '']);
 });
 
 test.each([

@@ -4,7 +4,7 @@ import {
   recordSuccessfulSearch,
   recordTypedQuery,
   removeSearch,
-  saveNamedSearch,
+  saveSearch,
 } from '../../ui/search-box/saved-searches.ts';
 import { persistSettings, updateSettings } from '../../ui/settings.ts';
 import { setStorageOwner } from '../../ui/storage.ts';
@@ -24,8 +24,8 @@ afterEach(() => {
 
 test.each([
   ['running', () => recordSuccessfulSearch('error')],
-  ['naming', () => saveNamedSearch('error', 'Errors')],
-  ['removing', () => removeSearch('error')],
+  ['naming', () => saveSearch({ q: 'error', name: 'Errors' })],
+  ['removing', () => removeSearch({ q: 'error', name: null })],
 ])('%s a search keeps one that another tab has saved', (name, change) => {
   const otherSearch = { q: 'service:checkout', name };
   localStorage.setItem('quorate-searches', JSON.stringify([otherSearch]));

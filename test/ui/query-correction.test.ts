@@ -1,6 +1,11 @@
 /** Tests how plain words in a query are turned into conditions, based on the stored values. */
 import { expect, test } from 'vitest';
-import { type ConditionLookup, suggestQueries } from '../../ui/search-box/query-correction.ts';
+import {
+  isPlainText,
+  resolvePlainText,
+  type ConditionLookup,
+  suggestQueries,
+} from '../../ui/search-box/query-correction.ts';
 
 const stored: Readonly<Record<string, readonly string[]>> = {
   acme: ['owner=acme', 'tenant.id=acme'],
@@ -24,4 +29,21 @@ test.each([
   ['(acme)', []],
 ])('suggests corrections for %s', async (query, expected) => {
   expect(await suggestQueries(query, lookUp)).toEqual(expected);
+});
+
+test.each([
+  ['ORD-17755', '*=ORD-17755'],
+  ['ada@example.com', '*="ada@example.com"'],
+  ['Ada Lovelace', '*="Ada Lovelace"'],
+  ['"order:17"', '*="order:17"'],
+  ['urn:order:17', '*="urn:order:17"'],
+  ['00f067aa0ba902b7', '*=00f067aa0ba902b7 or span_id:00f067aa0ba902b7'],
+  ['checkout', 'service:checkout'],
+  ['servce:checkout', null],
+  ['checkout error', null],
+  ['duration>2', null],
+])('resolves the text %s to %s', async (text, expected) => {
+  // A value that merely contains the text must not replace it.
+  const lookup = async (word: string) => [{ condition: 'service:checkout', isExact: word === 'checkout' }];
+  expect(isPlainText(text) ? await resolvePlainText(text, lookup) : null).toBe(expected);
 });

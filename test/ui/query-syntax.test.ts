@@ -2,7 +2,8 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { parseQuery } from '../../src/query/language/parse-query.ts';
-import { getWordBeforeCaret, rankMatches, suggestionsByKind } from '../../ui/search-box/completion.ts';
+import { rankMatches, suggestionsByKind } from '../../ui/search-box/completion.ts';
+import { getWordBeforeCaret } from '../../ui/search-box/query-syntax.ts';
 import { conditionKinds } from '../../src/query/filter/condition-kinds.ts';
 import { formatAttributeCondition, formatQueryValue } from '../../ui/search-box/query-syntax.ts';
 

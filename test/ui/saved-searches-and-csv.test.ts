@@ -20,6 +20,15 @@ test('keeps the most recent searches, and never evicts named ones', () => {
   expect(suggestSavedSearches(searches, 'errors')).toEqual([{ text: 'error', description: 'All errors' }]);
 });
 
+test('keeps a named search with filters apart from the same query without them', () => {
+  const slow = { q: 'service:payment', name: 'Slow pay', parameters: { over: '5' } };
+  const searches = withSearch([slow], { q: slow.q, name: null });
+  expect(suggestSavedSearches(searches, '')).toEqual([
+    { text: slow.q, description: 'Slow pay', url: '/ui/?q=service:payment&over=5' },
+    { text: slow.q, description: 'Recent search' },
+  ]);
+});
+
 test('exports one CSV row per trace, and neutralizes spreadsheet formulas', () => {
   const trace: RankedTrace = {
     ...{

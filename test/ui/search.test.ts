@@ -86,6 +86,25 @@ test.each([
   expect(getTraceIds()).toEqual(ids);
 });
 
+test.each([
+  ['as many pages as it had', { traceCount: 2, rowId: null }, ['a', 'b']],
+  ['further pages until it finds the selected row', { traceCount: 1, rowId: 'c-span' }, ['a', 'b', 'c']],
+])('restores a list with %s', async (_, position, ids) => {
+  const toPage = (traceId: string, next: string | null): object[] => [{ traceId }, { ...lastPage, next }];
+  pages = { '': toPage('a', 'b'), b: toPage('b', 'c'), c: toPage('c', 'd'), d: toPage('d', null) };
+  const start = { atMs: 1_000 + position.traceCount, scrolledRows: null, ...position };
+  ensureSearch(baseQuery, start);
+  await waitForSearch();
+  expect(getTraceIds()).toEqual(ids);
+  // The rows of a position are reused however old they are, but never shown as the current ones.
+  pages = { '': toPage('new', null) };
+  ensureSearch(baseQuery, start);
+  expect(currentSearch.value?.isLoading).toBe(false);
+  ensureSearch(baseQuery);
+  await waitForSearch();
+  expect(getTraceIds()).toEqual(['new']);
+});
+
 test('considers an error resolved once its cause is gone', () => {
   const [withLeader, withoutLeader] = [
     { ready: true, leader: 'n2' },
@@ -115,9 +134,8 @@ test.each([
   [{}, { ...lastPage, gaps: ['expired'] }, false],
   [{}, { ...lastPage, truncated: true }, false],
   [{ q: 'error' }, lastPage, false],
-  // These orders cover only the last hour.
-  [{ order: 'oldest' as const }, lastPage, false],
-  [{ order: 'longest' as const }, lastPage, false],
+  [{ order: 'oldest' as const }, lastPage, true],
+  [{ order: 'longest' as const }, { ...lastPage, gaps: ['expired; archived=true'] }, false],
 ])('an empty search for %j that ends with %j proves that there are no spans: %s', async (changes, trailer, isEmpty) => {
   pages = { '': [trailer] };
   startSearch({ ...baseQuery, ...changes });

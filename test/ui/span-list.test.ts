@@ -81,7 +81,7 @@ test('counts the traces that have more matching spans than are listed', () => {
 
 test('lists all spans, not only roots, for an empty query', () => {
   expect(buildSearchParameters(baseQuery)).toMatchObject({ q: '', matching: 100, columns: 'user.id' });
-  expect(buildSearchParameters({ ...baseQuery, isSpanList: false })).toMatchObject({ q: 'root', matching: null });
+  expect(buildSearchParameters({ ...baseQuery, isSpanList: false })).toMatchObject({ q: '', matching: 1 });
 });
 
 test('exports the selected columns of each span as CSV', () => {

@@ -23,7 +23,12 @@ const syntaxError = new ApiError('bad-request', 'Invalid.', { position: 0 });
 test.each([
   ['deployments', versions, (service: string) => h(ReleaseMarkers, { service, fromMs: 0, toMs: 5 }), 'v2'],
   ['cost', pricedUsage, (id: string) => h(CostSummary, { traceIds: [id], from: '0', to: '1' }), '$3.00'],
-  ['correction', conditions, (query: string) => h(QueryErrorMessage, { query, error: syntaxError }), 'service:cart'],
+  [
+    'correction',
+    conditions,
+    (word: string) => h(QueryErrorMessage, { query: `${word} error`, error: syntaxError }),
+    'service:cart',
+  ],
 ])('drops the %s of the previous request if the next one fails', async (_, body, createView, text) => {
   const page = createPage(({ href }) => (href.includes('first') ? body : null));
   expect(await page.show(createView('first'))).toContain(text);

@@ -18,7 +18,9 @@ import { HelpDialog, isHelpOpen } from '../shell/help.tsx';
 import { ConversationPanel } from '../trace/agents/conversation.tsx';
 import { DetailsPanel } from '../trace/details-panel.tsx';
 import { decodeSpanDetails } from '../trace/span-details.ts';
-import { findSpans } from '../trace/find-spans.ts';
+import { EventList } from '../trace/events/event-list.tsx';
+import { createSpanFinder } from '../trace/find-spans.ts';
+import { FlameGraph } from '../trace/flame/flame-graph.tsx';
 import { analyzeTrace } from '../trace/analyze-trace.ts';
 import { SpanColumnTable } from '../trace/span-columns.ts';
 import { TraceState } from '../trace/trace-state.ts';
@@ -71,7 +73,7 @@ function SavedTracePage({ saved, state }: { readonly saved: SavedTrace; readonly
         <TraceViewer
           state={state}
           loaded={loaded}
-          conversation={ConversationPanel}
+          views={{ flame: FlameGraph, events: EventList, conversation: ConversationPanel }}
           details={DetailsPanel}
           onLeave={() => undefined}
         />
@@ -129,9 +131,10 @@ async function startViewer(): Promise<void> {
   columns.addPage(new Uint8Array(await new Response(stream).arrayBuffer()));
   const loaded = { ...analyzeTrace(columns, savedTrace.source, true), title: savedTrace.title };
   assignedColors.value = new Map(savedTrace.colors);
+  const findSpans = createSpanFinder(columns);
   const state = new TraceState(savedTrace.id, {
     getDetails: async (span) => decodeSpanDetails(columns, span),
-    find: async (text) => findSpans(columns, text),
+    find: async (text) => findSpans(text),
     getAgentRun: async () => savedTrace.run,
     close: () => undefined,
   });

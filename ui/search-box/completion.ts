@@ -2,9 +2,9 @@
 import { isTenantName, type TenantList } from '../../src/common/tenants.ts';
 import { genAiKeys } from '../../src/otlp/agents/genai-keys.ts';
 import { getCachedJson } from './request-cache.ts';
-import { formatQueryKey, formatQueryValue, spanKinds } from './query-syntax.ts';
+import { formatQueryKey, formatQueryValue, type PartialWord, spanKinds } from './query-syntax.ts';
 import { fetchMatchingConditions } from './query-correction.ts';
-import { type SavedSearch, savedSearches } from './saved-searches.ts';
+import { buildSearchLink, isSameSearch, type SavedSearch, savedSearches } from './saved-searches.ts';
 import { teamSearches } from '../team-settings.ts';
 import { canBePathSegment } from '../match-path.ts';
 
@@ -12,21 +12,8 @@ export interface Suggestion {
   /** Replaces the word before the caret. */
   readonly text: string;
   readonly description: string;
-}
-
-/** The word before the caret, and its offset in the query. */
-export interface PartialWord {
-  readonly from: number;
-  readonly text: string;
-}
-
-/** A quoted string can contain spaces. Parentheses and braces start a new word. */
-export function getWordBeforeCaret(query: string, caret: number): PartialWord {
-  // Scan from the start, because only that distinguishes opening quotes from closing ones.
-  const tokens = query.slice(0, caret).matchAll(/((?:"(?:\\.|[^"\\])*"?|[^\s"(){}])+)|[\s(){}]/g);
-  const text = [...tokens].at(-1)?.[1] ?? '';
-  const negationLength = /^[-!]/.test(text) ? 1 : 0;
-  return { from: caret - text.length + negationLength, text: text.slice(negationLength) };
+  /** Opened instead, because a saved search with a time range or filters is more than its text. */
+  readonly url?: string;
 }
 
 const maxSuggestions = 9;
@@ -122,8 +109,12 @@ const suggestStoredValues = async (typedText: string): Promise<Suggestion[]> =>
 export const suggestSavedSearches = (searches: readonly SavedSearch[], typedText: string): Suggestion[] =>
   searches
     .filter(({ name }) => typedText === '' || name?.toLowerCase().includes(typedText.toLowerCase()) === true)
-    .filter(({ q }, index, matches) => matches.findIndex((match) => match.q === q) === index)
-    .map(({ q, name }) => ({ text: q, description: name ?? 'Recent search' }));
+    .filter((search, index, matches) => matches.findIndex((match) => isSameSearch(match, search)) === index)
+    .map((search) => ({
+      text: search.q,
+      description: search.name ?? 'Recent search',
+      ...(search.parameters && { url: buildSearchLink(search) }),
+    }));
 
 /**
  * Returns completions for `word`. The whole `query` is needed because the suggested operation names depend on the

@@ -1,5 +1,6 @@
 /** Turns bare words in a query into conditions, based on the stored data: `acme` becomes `tenant.id=acme`. */
 import { getCachedJson } from './request-cache.ts';
+import { buildValueQuery } from './value-search.ts';
 import type { ApiResponse } from '../../src/api/v1/client-types.ts';
 
 type ConditionMatch = ApiResponse<'suggestConditions'>['conditions'][number];
@@ -19,6 +20,22 @@ const maxPhraseWords = 4;
 const wordPattern = /(?:"(?:\\.|[^"\\])*"?|[^\s"])+/g;
 const validConditionPattern =
   /^[-!]?(?:(?:error|root|or|OR)$|(?:service|operation|name|kind|status|last|trace|version|to|text|tool|model|agent|conversation):|[^:]*[=<>])/;
+
+/** Whether a rejected query has no conditions at all. One colon suggests a misspelled field, but more suggest a URN or URL. */
+export const isPlainText = (query: string): boolean =>
+  !/[(){}]/.test(query) &&
+  (query.match(wordPattern) ?? []).every((word) => !validConditionPattern.test(word)) &&
+  (!query.includes(':') || /^"[^"]*"$|^\S*:(?:\/\/|\S*:)\S*$/.test(query));
+
+/** Returns the query for plain text: the service or operation with exactly this name, or else any attribute's value. */
+export async function resolvePlainText(
+  text: string,
+  lookup: ConditionLookup = fetchMatchingConditions,
+): Promise<string> {
+  const matches = await lookup(text.replaceAll('"', '')).catch(() => []);
+  const name = matches.find(({ isExact, condition }) => isExact && /^(?:service|operation):/.test(condition));
+  return name?.condition ?? buildValueQuery(text);
+}
 
 /**
  * Returns corrected queries, most likely first. Empty if a word matches nothing, or the query has parentheses or

@@ -71,3 +71,18 @@ export const splitQuery = (query: string): string[] => query.match(tokenPattern)
 /** Whether the query contains the `or` operator at any depth. */
 export const hasAlternatives = (query: string): boolean =>
   splitQuery(query).some((token) => /(?:^|[)}])or(?:$|[({])/i.test(token));
+
+/** The word before the caret, and its offset in the query. */
+export interface PartialWord {
+  readonly from: number;
+  readonly text: string;
+}
+
+/** A quoted string can contain spaces. Parentheses and braces start a new word. */
+export function getWordBeforeCaret(query: string, caret: number): PartialWord {
+  // Scan from the start, because only that distinguishes opening quotes from closing ones.
+  const tokens = query.slice(0, caret).matchAll(/((?:"(?:\\.|[^"\\])*"?|[^\s"(){}])+)|[\s(){}]/g);
+  const text = [...tokens].at(-1)?.[1] ?? '';
+  const negationLength = /^[-!]/.test(text) ? 1 : 0;
+  return { from: caret - text.length + negationLength, text: text.slice(negationLength) };
+}

@@ -1,12 +1,15 @@
 /** Searches kept in the browser: recent ones that returned results, and those that the user has named. */
 import { computed } from '@preact/signals';
 import { createStorageSlot } from '../storage.ts';
+import { formatUrl } from '../router.ts';
 
 export interface SavedSearch {
   /** The query text. */
   readonly q: string;
   /** Null for a recent search, which newer ones eventually evict. */
   readonly name: string | null;
+  /** The other URL parameters of a named search, such as its time range. Absent if it has none. */
+  readonly parameters?: Readonly<Record<string, string>>;
 }
 
 const namedSlot = createStorageSlot<readonly SavedSearch[]>('searches', 'user');
@@ -22,10 +25,13 @@ export const recordTypedQuery = (q: string): void => void (lastTypedQuery = q);
 export function recordSuccessfulSearch(q: string): void {
   if (q === lastTypedQuery && q !== '') updateSearches((searches) => withSearch(searches, { q, name: null }));
 }
-export const saveNamedSearch = (q: string, name: string): void =>
-  updateSearches((searches) => withSearch(searches, { q, name }));
-export const removeSearch = (q: string): void =>
-  updateSearches((searches) => searches.filter((search) => search.q !== q));
+export const saveSearch = (search: SavedSearch): void => updateSearches((searches) => withSearch(searches, search));
+export const removeSearch = (search: SavedSearch): void =>
+  updateSearches((searches) => searches.filter((other) => !isSameSearch(other, search)));
+
+export const buildSearchLink = ({ q, parameters }: SavedSearch): string =>
+  formatUrl({ path: '/ui/', parameters: { ...(q !== '' && { q }), ...parameters } });
+export const isSameSearch = (a: SavedSearch, b: SavedSearch): boolean => buildSearchLink(a) === buildSearchLink(b);
 
 const isNamed = (search: SavedSearch): boolean => search.name !== null;
 
@@ -33,10 +39,10 @@ const isNamed = (search: SavedSearch): boolean => search.name !== null;
  * Adds the search, or moves it to the front of the named or recent searches. An existing search keeps its name unless a
  * new name is given.
  */
-export function withSearch(searches: readonly SavedSearch[], { q, name }: SavedSearch): SavedSearch[] {
-  const existingSearch = searches.find((search) => search.q === q);
+export function withSearch(searches: readonly SavedSearch[], added: SavedSearch): SavedSearch[] {
+  const existingSearch = searches.find((search) => isSameSearch(search, added));
   const reorderedSearches = [
-    { q, name: name ?? existingSearch?.name ?? null },
+    { ...added, name: added.name ?? existingSearch?.name ?? null },
     ...searches.filter((search) => search !== existingSearch),
   ];
   return [

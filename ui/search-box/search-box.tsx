@@ -9,6 +9,7 @@ import { extractTraceId } from '../../src/otlp/trace-id.ts';
 import { navigate, formatUrl } from '../router.ts';
 import { recordTypedQuery } from './saved-searches.ts';
 import { SuggestionList, useSuggestions } from './suggestions.tsx';
+import { typedId } from './value-search.ts';
 import { ManualLink } from '../shared/manual-link.tsx';
 
 export interface SearchBoxConfig {
@@ -20,6 +21,8 @@ export interface SearchBoxConfig {
   readonly isQuery?: boolean;
   readonly onType?: (text: string) => void;
   readonly onEnter: (text: string) => void;
+  /** Whether the view shows this text, which looks like a trace ID. If so, `onEnter` receives it. */
+  readonly hasMatch?: (text: string) => Promise<boolean>;
 }
 
 const defaultConfig: SearchBoxConfig = {
@@ -44,6 +47,7 @@ export function useSearchBox(config: SearchBoxConfig): void {
       isQuery,
       onType: (typedText) => latestConfig.current.onType?.(typedText),
       onEnter: (typedText) => latestConfig.current.onEnter(typedText),
+      hasMatch: async (typedText) => (await latestConfig.current.hasMatch?.(typedText)) === true,
     };
   }, [label, text, isQuery]);
   useEffect(() => () => void (activeConfig.value = defaultConfig), []);
@@ -59,8 +63,15 @@ function parsePastedTraceId(text: string): string | null {
   return /^[^\s:=]{16,}$/.test(text.trim()) ? extractTraceId(text) : null;
 }
 
+async function submitText(text: string, { onEnter, hasMatch }: SearchBoxConfig): Promise<void> {
+  const traceId = parsePastedTraceId(text);
+  if (traceId === null || (await hasMatch?.(text)) === true) return onEnter(text);
+  typedId.value = { traceId, text };
+  navigate(`/ui/trace/${traceId}`);
+}
+
 export function SearchBox() {
-  const { label, text, isQuery = false, onType, onEnter } = activeConfig.value;
+  const { label, text, isQuery = false, onType } = activeConfig.value;
   const inputRef = useRef<HTMLInputElement>(null);
   useLayoutEffect(() => {
     inputElement.value = inputRef.current;
@@ -77,11 +88,9 @@ export function SearchBox() {
       onSubmit={(event) => {
         event.preventDefault();
         const typedText = inputRef.current?.value.trim() ?? '';
-        const traceId = parsePastedTraceId(typedText);
         inputRef.current?.blur();
         if (isQuery) recordTypedQuery(typedText);
-        if (traceId === null) onEnter(typedText);
-        else navigate(`/ui/trace/${traceId}`);
+        void submitText(typedText, activeConfig.peek());
       }}
     >
       <input

@@ -1,7 +1,9 @@
 /** The autocomplete list below the search box. Arrow keys select a suggestion, and Enter or Tab accepts it. */
 import './suggestions.css';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { type Suggestion, getSuggestions, type PartialWord, getWordBeforeCaret } from './completion.ts';
+import { navigate } from '../router.ts';
+import type { Suggestion } from './completion.ts';
+import { getWordBeforeCaret, type PartialWord } from './query-syntax.ts';
 
 export interface SuggestionState {
   readonly list: readonly Suggestion[];
@@ -46,9 +48,11 @@ export function useSuggestions(getInput: () => HTMLInputElement | null, isEnable
     debounceTimer.current = setTimeout(() => {
       const input = getInput();
       if (input === null) return;
-      const currentWord = getWordBeforeCaret(input.value, input.selectionStart ?? input.value.length);
+      const query = input.value;
+      const currentWord = getWordBeforeCaret(query, input.selectionStart ?? query.length);
       // Suggestions are optional, so errors are ignored.
-      void getSuggestions(input.value, currentWord)
+      void import('./completion.ts')
+        .then(({ getSuggestions }) => getSuggestions(query, currentWord))
         .catch(() => [])
         .then((suggestions) => {
           if (requestGeneration !== generation.current) return;
@@ -65,6 +69,11 @@ export function useSuggestions(getInput: () => HTMLInputElement | null, isEnable
     const input = getInput();
     const suggestion = candidates[index];
     if (input === null || suggestion === undefined) return;
+    if (suggestion.url !== undefined) {
+      input.value = suggestion.text;
+      input.blur();
+      return navigate(suggestion.url);
+    }
     const { from: start, text } = word.current;
     input.setRangeText(suggestion.text, start, start + text.length, 'end');
     input.focus();
@@ -96,7 +105,7 @@ export function SuggestionList({ list, selectedIndex, accept }: SuggestionState)
     <div id="suggestions" role="listbox" aria-label="Suggestions">
       {list.map(({ text, description }, index) => (
         <div
-          key={text}
+          key={index}
           id={`suggestion-${index}`}
           role="option"
           tabIndex={-1}

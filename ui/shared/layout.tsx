@@ -1,4 +1,4 @@
-/** The building blocks of a page: its header, cards and empty states. Styles are in components.css. */
+/** The building blocks of a page: its header, cards and empty states. Styles are in components.css and shell/common.css. */
 import type { ComponentChildren } from 'preact';
 
 interface PageHeaderProps {

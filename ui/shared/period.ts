@@ -50,7 +50,16 @@ export function normalizeDuration(durationText: string): string | null {
  * (src/query/time/time-steps.ts).
  */
 export function toAlignedRelativeTime(durationText: string): string {
-  return `now-${durationText}/${(parseDurationMs(durationText) ?? 0) >= unitMs.d ? 'h' : 'm'}`;
+  return `now-${durationText}/${getAlignmentUnit(durationText)}`;
+}
+
+const getAlignmentUnit = (durationText: string): 'h' | 'm' =>
+  (parseDurationMs(durationText) ?? 0) >= unitMs.d ? 'h' : 'm';
+
+/** Returns the time that `toAlignedRelativeTime` stood for at `nowMs`. */
+export function getAlignedStartMs(durationText: string, nowMs: number): number {
+  const startMs = Math.max(0, nowMs - (parseDurationMs(durationText) ?? 0));
+  return startMs - (startMs % unitMs[getAlignmentUnit(durationText)]);
 }
 
 /** For example, `from 2026-12-20 19:00 to 2026-12-21 19:00 (Europe/Berlin)`. A range within today has no dates. */

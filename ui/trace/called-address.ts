@@ -4,7 +4,7 @@ import { attributesTag, keyTag, textTag, valueTag } from '../../src/otlp/span-ta
 import { WireReader } from '../../src/otlp/wire.ts';
 import { findLastField, scanFields } from './protobuf-fields.ts';
 
-const decoder = new TextDecoder();
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** Returns the byte range of the address, which is empty if the span has none. */
 export function findCalledAddress(spanReader: WireReader, kind: number): readonly [start: number, end: number] {

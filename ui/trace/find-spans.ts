@@ -1,102 +1,77 @@
 /**
- * Finds spans that contain a string anywhere in their encoded bytes: names, attributes, events or resource. ASCII case
- * is ignored. `key=value` also matches that attribute, including numbers and arrays.
+ * Finds the spans that show a text anywhere in their details: names, IDs, attributes of any type, events, links or the
+ * resource. Case is ignored in every script. `key=value` also matches an attribute with exactly that value.
+ *
+ * The first search decodes each span into one folded string, in which an attribute is `\0key\x01value\0`.
  */
-import { anyValue } from '../../src/otlp/schema.ts';
-import {
-  attributesTag,
-  eventAttributesTag,
-  eventsTag,
-  keyTag,
-  linkAttributesTag,
-  linksTag,
-  resourceAttributesTag,
-  valueTag,
-} from '../../src/otlp/span-tags.ts';
-import { WireReader } from '../../src/otlp/wire.ts';
-import { formatAnyValue } from './span-details.ts';
-import { findLastField, scanFields } from './protobuf-fields.ts';
-import { readMessage } from './protobuf-message.ts';
-import type { SpanEnvelope, SpanColumnTable } from './span-columns.ts';
+import { spanKindNames, type SpanColumnTable } from './span-columns.ts';
+import { decodeEnvelopeDetails, decodeOwnDetails, type DisplayAttribute } from './span-details.ts';
 
 /** Returns one flag per span, set to 1 if the span matches. */
-export function findSpans(columns: SpanColumnTable, text: string): Uint8Array {
-  const matches = new Uint8Array(columns.count);
-  const term = text.trim();
-  if (term === '') return matches;
-  const termBytes = encodeLowercase(term);
-  const equalsIndex = term.indexOf('=');
-  const attribute =
-    equalsIndex < 1
-      ? null
-      : { key: encodeLowercase(term.slice(0, equalsIndex)), value: normalizeValue(term.slice(equalsIndex + 1)) };
-  // Search for the key first, which rules out most spans.
-  const requiredBytes = attribute?.key ?? termBytes;
-  const matchesMessage = (page: Uint8Array, start: number, end: number, tag: number): boolean =>
-    containsIgnoreCase(requiredBytes, page, start, end) &&
-    (attribute === null ||
-      containsIgnoreCase(termBytes, page, start, end) ||
-      hasAttribute(new WireReader(page, start, end), tag, attribute));
-  // Scan each resource once for all of its spans.
-  const resourceMatches = columns.envelopes.map(({ page, resource }) =>
-    matchesMessage(page, ...resource, resourceAttributesTag),
-  );
-  for (let span = 0; span < columns.count; span += 1) {
-    const envelopeIndex = columns.arrays.envelope[span] as number;
-    const { page } = columns.envelopes[envelopeIndex] as SpanEnvelope;
-    const [start, end] = [columns.arrays.start[span] as number, columns.arrays.end[span] as number];
-    if (resourceMatches[envelopeIndex] === true || matchesMessage(page, start, end, attributesTag)) matches[span] = 1;
-  }
-  return matches;
+export type SpanFinder = (text: string) => Uint8Array;
+
+/** `columns` may still grow. */
+export function createSpanFinder(columns: SpanColumnTable): SpanFinder {
+  const spanTexts: string[] = [];
+  const envelopeTexts: string[] = [];
+  return (text) => {
+    const matches = new Uint8Array(columns.count);
+    const term = text.trim();
+    if (term === '') return matches;
+    while (spanTexts.length < columns.count) spanTexts.push(describeSpan(columns, spanTexts.length));
+    while (envelopeTexts.length < columns.envelopes.length)
+      envelopeTexts.push(describeEnvelope(columns, envelopeTexts.length));
+    const [, key, value = ''] = /^([^=]+)=(.*)$/s.exec(term) ?? [];
+    const attributeTerms = key === undefined ? [] : [`\0${key}\x01${value === '' ? '' : `${normalizeValue(value)}\0`}`];
+    const terms = [term, ...attributeTerms].map(foldCase);
+    const isMatch = (candidate: string): boolean => terms.some((folded) => candidate.includes(folded));
+    const envelopeMatches = envelopeTexts.map(isMatch);
+    return matches.map((_, span) =>
+      Number(envelopeMatches[columns.arrays.envelope[span] as number] === true || isMatch(spanTexts[span] as string)),
+    );
+  };
 }
 
-/** The tags of a span's events and links, each paired with the tag of its attributes. */
-const nestedTags = [
-  [eventsTag, eventAttributesTag],
-  [linksTag, linkAttributesTag],
-] as const;
+/** Upper case unifies `ß` and `ss`, both Greek sigmas, and the Turkish `ı`. The dot of `İ` remains, and is removed. */
+const foldCase = (text: string): string =>
+  text.normalize('NFKC').toLowerCase().toUpperCase().replaceAll('I\u0307', 'I');
+
+function describeSpan(columns: SpanColumnTable, span: number): string {
+  const { name, spanId, statusMessage, attributes, events, links } = decodeOwnDetails(columns, span);
+  return joinTexts(
+    [
+      name,
+      spanId,
+      statusMessage,
+      spanKindNames[columns.arrays.kind[span] as number] ?? '',
+      ...events.map((event) => event.name),
+      ...links.map((link) => link.spanId),
+    ],
+    [...attributes, ...[...events, ...links].flatMap((item) => item.attributes)],
+  );
+}
+
+function describeEnvelope(columns: SpanColumnTable, envelope: number): string {
+  const { scope, provenance, resource } = decodeEnvelopeDetails(columns, envelope);
+  return joinTexts([scope, provenance.tenant ?? '', provenance.writer ?? ''], resource);
+}
+
+const joinTexts = (texts: readonly string[], attributes: readonly DisplayAttribute[]): string =>
+  foldCase(['', ...texts, ...attributes.map(describeAttribute), ''].join('\0'));
+
+function describeAttribute({ key, value }: DisplayAttribute): string {
+  const normalized = normalizeValue(value);
+  // The details panel shows JSON without its escapes.
+  const variants = normalized === value ? [] : new Set([value, unescapeJson(value)]);
+  return [`${key}\x01${normalized}`, ...variants].join('\0');
+}
 
 /** Arrays and maps are compared without quotes or whitespace, so that `[a, b]` matches. */
 const normalizeValue = (value: string): string =>
-  (/^\s*[[{]/.test(value) ? value.replaceAll(/["\\\s]/g, '') : value.trim()).toLowerCase();
+  /^\s*[[{]/.test(value) ? value.replaceAll(/["\\\s]/g, '') : value.trim();
 
-/** Whether the message, or one of its events or links, has the attribute. An empty `value` matches any value. */
-function hasAttribute(message: WireReader, tag: number, { key, value }: { key: Uint8Array; value: string }): boolean {
-  const { bytes } = message;
-  if (tag === attributesTag)
-    for (const [fieldTag, nestedTag] of nestedTags)
-      for (const range of scanFields(new WireReader(bytes, message.offset, message.end), fieldTag))
-        if (hasAttribute(new WireReader(bytes, ...range), nestedTag, { key, value })) return true;
-  for (const [start, end] of scanFields(message, tag)) {
-    // Fast path: the key is the first field, and its length rules out nearly all attributes.
-    if (bytes[start] === keyTag && bytes[start + 1] !== key.length && key.length < 0x80) continue;
-    const [keyStart, keyEnd] = findLastField(new WireReader(bytes, start, end), keyTag);
-    if (keyEnd - keyStart !== key.length || !containsIgnoreCase(key, bytes, keyStart, keyEnd)) continue;
-    if (value === '') return true;
-    const valueRange = findLastField(new WireReader(bytes, start, end), valueTag);
-    if (normalizeValue(formatAnyValue(readMessage(anyValue, new WireReader(bytes, ...valueRange)))) === value)
-      return true;
-  }
-  return false;
-}
-
-const toLowerAscii = (byte: number): number => (byte >= 0x41 && byte <= 0x5a ? byte + 0x20 : byte);
-const encodeLowercase = (text: string): Uint8Array => new TextEncoder().encode(text).map(toLowerAscii);
-
-function containsIgnoreCase(substring: Uint8Array, bytes: Uint8Array, start: number, end: number): boolean {
-  const [firstByte = 0] = substring;
-  const firstByteUpper = firstByte >= 0x61 && firstByte <= 0x7a ? firstByte - 0x20 : firstByte;
-  const lastOffset = end - substring.length;
-  for (let offset = start; offset <= lastOffset; offset += 1) {
-    const byte = bytes[offset];
-    if (byte !== firstByte && byte !== firstByteUpper) continue;
-    let matchedLength = 1;
-    while (
-      matchedLength < substring.length &&
-      toLowerAscii(bytes[offset + matchedLength] as number) === substring[matchedLength]
-    )
-      matchedLength += 1;
-    if (matchedLength === substring.length) return true;
-  }
-  return false;
-}
+/** JSON that is nested in JSON has several backslashes. The lookbehind keeps a long run of them linear. */
+const unescapeJson = (text: string): string =>
+  text.replaceAll(/(?<!\\)\\+(?:u([\da-f]{4})|(["/]))/gi, (_, hex: string | undefined, character: string) =>
+    hex === undefined ? character : String.fromCharCode(Number.parseInt(hex, 16)),
+  );

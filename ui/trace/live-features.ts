@@ -4,13 +4,10 @@ import type { RecordedProvenance } from '../../src/otlp/provenance.ts';
 import type { SpanLinksProps } from './links/span-links.tsx';
 import type { LogLinkFields } from '../../src/common/log-link.ts';
 import type { MinimapViewProps } from './minimap-view.tsx';
-import type { VisualizationProps } from './waterfall-view.tsx';
 import type { createAttributeLinks } from './values/attribute-links.ts';
 import type { SpanLatencyRankProps } from './span-latency-rank.tsx';
 
 export interface LiveFeatures {
-  readonly Flame: ComponentType<VisualizationProps>;
-  readonly Events: ComponentType<VisualizationProps>;
   readonly Minimap: ComponentType<MinimapViewProps>;
   /** Returns a link to all turns of a conversation. */
   readonly buildConversationLink: (conversation: string) => string;

@@ -1,4 +1,4 @@
-/** Decodes protobuf messages into objects with OTLP/JSON field names. Used only for the few spans shown in detail. */
+/** Decodes protobuf messages into objects with OTLP/JSON field names. Used to show and to find spans. */
 import { type FieldSchema, type MessageSchema, getWireType } from '../../src/otlp/schema.ts';
 import { makeTag, WireReader } from '../../src/otlp/wire.ts';
 
@@ -12,15 +12,16 @@ export const getMessages = (message: DecodedMessage, name: string): readonly Dec
   (message[name] as readonly DecodedMessage[] | undefined) ?? [];
 export const getString = (message: DecodedMessage, name: string): string => (message[name] as string | undefined) ?? '';
 
-const decoder = new TextDecoder();
+/** A leading U+FEFF is part of the value. */
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** Skips fields that are not in the schema. Throws `WireError` if the message is malformed. */
 export function readMessage(schema: MessageSchema, reader: WireReader): DecodedMessage {
   const message: Record<string, FieldValue> = {};
   while (reader.offset < reader.end) {
     const tag = reader.readTag();
-    const field = schema.fields.find((candidate) => makeTag(candidate.number, getWireType(candidate)) === tag);
-    if (field === undefined) {
+    const field = schema.fields.find(({ number }) => number === tag >>> 3);
+    if (field === undefined || makeTag(field.number, getWireType(field)) !== tag) {
       reader.skip(tag);
       continue;
     }

@@ -44,17 +44,33 @@ export interface SpanDetails {
 }
 
 export function decodeSpanDetails(columns: SpanColumnTable, span: number): SpanDetails {
-  const { page, start, resource, scope } = columns.envelopes[columns.arrays.envelope[span] as number] as SpanEnvelope;
+  return {
+    ...decodeEnvelopeDetails(columns, columns.arrays.envelope[span] as number),
+    ...decodeOwnDetails(columns, span),
+  };
+}
+
+/** The details that all spans of an envelope share. */
+export function decodeEnvelopeDetails(columns: SpanColumnTable, envelope: number) {
+  const { page, start, resource, scope } = columns.envelopes[envelope] as SpanEnvelope;
+  const scopeMessage = readMessage(scopeSchema, new WireReader(page, ...scope));
+  return {
+    provenance: readRecordedProvenance(page.subarray(start)),
+    resource: decodeAttributes(readMessage(resourceSchema, new WireReader(page, ...resource))),
+    scope: `${getString(scopeMessage, 'name')} ${getString(scopeMessage, 'version')}`.trim(),
+  };
+}
+
+export function decodeOwnDetails(columns: SpanColumnTable, span: number) {
+  const { page } = columns.envelopes[columns.arrays.envelope[span] as number] as SpanEnvelope;
   const spanMessage = readMessage(
     spanSchema,
     new WireReader(page, columns.arrays.start[span], columns.arrays.end[span]),
   );
-  const scopeMessage = readMessage(scopeSchema, new WireReader(page, ...scope));
   return {
-    provenance: readRecordedProvenance(page.subarray(start)),
+    name: getString(spanMessage, 'name'),
+    spanId: getString(spanMessage, 'spanId'),
     attributes: decodeAttributes(spanMessage),
-    resource: decodeAttributes(readMessage(resourceSchema, new WireReader(page, ...resource))),
-    scope: `${getString(scopeMessage, 'name')} ${getString(scopeMessage, 'version')}`.trim(),
     events: getMessages(spanMessage, 'events').map(decodeEvent),
     links: getMessages(spanMessage, 'links').map((link) => ({
       traceId: getString(link, 'traceId'),

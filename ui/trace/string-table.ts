@@ -3,7 +3,7 @@ export class StringTable {
   readonly values: string[] = [];
   readonly #idsByHash = new Map<number, number[]>();
   readonly #bytes: Uint8Array[] = [];
-  readonly #decoder = new TextDecoder();
+  readonly #decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
   constructor() {
     this.intern(new Uint8Array(0), 0, 0);

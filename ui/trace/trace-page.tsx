@@ -23,8 +23,8 @@ export interface TraceViewerProps extends VisualizationProps {
   readonly loaded: AnalyzedTrace;
   /** Buttons that act on the whole trace. */
   readonly actions?: ComponentChildren;
-  /** The conversation view, for traces with AI agents. */
-  readonly conversation: ComponentType<VisualizationProps>;
+  /** The alternatives to the waterfall, which a node loads lazily. */
+  readonly views: Readonly<Record<Exclude<ViewMode, 'rows'>, ComponentType<VisualizationProps>>>;
   readonly details: ComponentType<DetailsPanelProps>;
   readonly liveFeatures?: LiveFeatures;
 }
@@ -51,7 +51,7 @@ export function TraceViewer({
   state,
   loaded,
   actions,
-  conversation,
+  views,
   details: Details,
   liveFeatures,
   onLeave,
@@ -59,19 +59,13 @@ export function TraceViewer({
   usePrintLayout(state);
   const mode = getViewMode();
   useShortcuts({
-    ...(liveFeatures === undefined
-      ? {}
-      : { flame: () => toggleViewMode('flame'), events: () => toggleViewMode('events') }),
+    flame: () => toggleViewMode('flame'),
+    events: () => toggleViewMode('events'),
     ...(state.run.value != null || mode === 'conversation'
       ? { conversation: () => toggleViewMode('conversation') }
       : {}),
   });
-  const Visualization = {
-    rows: WaterfallView,
-    flame: liveFeatures?.Flame ?? WaterfallView,
-    events: liveFeatures?.Events ?? WaterfallView,
-    conversation,
-  }[mode];
+  const Visualization = mode === 'rows' ? WaterfallView : views[mode];
   return (
     <>
       <TraceHeader loaded={loaded} state={state} actions={actions} liveFeatures={liveFeatures} />
@@ -95,7 +89,6 @@ function TraceHeader({ loaded, state, actions, liveFeatures }: TraceHeaderProps)
   const run = state.run.value;
   const mode = getViewMode();
   const eventCount = trace.eventLevel.length;
-  const hasFlame = liveFeatures !== undefined;
   const hasConversation = run != null || mode === 'conversation';
   const renderModeButton = (targetMode: ViewMode, label: string, title?: string) => (
     <button aria-pressed={mode === targetMode} title={title} onClick={() => toggleViewMode(targetMode)}>
@@ -137,16 +130,14 @@ function TraceHeader({ loaded, state, actions, liveFeatures }: TraceHeaderProps)
       )}
       <div class="tools">
         <div class="toolbar">
-          {hasFlame || hasConversation ? (
-            <div class="segmented" role="group" aria-label="View">
-              {renderModeButton('rows', 'Waterfall')}
-              {hasFlame ? renderModeButton('flame', 'Flame graph', 'Shortcut: v') : null}
-              {hasFlame && (eventCount > 0 || mode === 'events')
-                ? renderModeButton('events', `Events (${formatCount(eventCount)})`, 'Shortcut: o')
-                : null}
-              {hasConversation ? renderModeButton('conversation', 'Conversation', 'Shortcut: r') : null}
-            </div>
-          ) : null}
+          <div class="segmented" role="group" aria-label="View">
+            {renderModeButton('rows', 'Waterfall')}
+            {renderModeButton('flame', 'Flame graph', 'Shortcut: v')}
+            {eventCount > 0 || mode === 'events'
+              ? renderModeButton('events', `Events (${formatCount(eventCount)})`, 'Shortcut: o')
+              : null}
+            {hasConversation ? renderModeButton('conversation', 'Conversation', 'Shortcut: r') : null}
+          </div>
           {mode === 'conversation' || mode === 'events' ? null : (
             <SpanFilters state={state} hasErrors={errorCount > 0} />
           )}

@@ -6,6 +6,7 @@ import { defaultSettings, settings } from '../settings.ts';
 import { triggerAction } from '../shortcuts.ts';
 import { ErrorMessage } from '../shared/error-message.tsx';
 import { lazy } from '../shared/lazy.tsx';
+import { lastListUrl } from '../views/traces/list-position.ts';
 import { TraceActions } from './trace-actions.tsx';
 import type { LiveFeatures } from './live-features.ts';
 import { MinimapView } from './minimap-view.tsx';
@@ -15,15 +16,15 @@ import { TraceState } from './trace-state.ts';
 import { buildConversationLink } from './agents/story-link.ts';
 import { TraceViewer } from './trace-page.tsx';
 
-const LiveConversation = lazy(async () => (await import('./agents/live-conversation.tsx')).LiveConversation);
+const views = {
+  flame: lazy(async () => (await import('./flame/flame-graph.tsx')).FlameGraph),
+  events: lazy(async () => (await import('./events/event-list.tsx')).EventList),
+  conversation: lazy(async () => (await import('./agents/live-conversation.tsx')).LiveConversation),
+};
+const TraceNotFound = lazy(async () => (await import('./trace-not-found.tsx')).TraceNotFound);
 /** Always mounted, so it loads right after the first paint, before a span is selected. */
 const LiveDetailsPanel = lazy(async () => (await import('./live-details-panel.tsx')).LiveDetailsPanel);
-const liveFeatures: LiveFeatures = {
-  Flame: lazy(async () => (await import('./flame/flame-graph.tsx')).FlameGraph),
-  Events: lazy(async () => (await import('./events/event-list.tsx')).EventList),
-  Minimap: MinimapView,
-  buildConversationLink,
-};
+const liveFeatures: LiveFeatures = { Minimap: MinimapView, buildConversationLink };
 
 export function TraceView({ path }: ViewProps) {
   const traceId = path['id'] ?? '';
@@ -41,10 +42,17 @@ export function TraceView({ path }: ViewProps) {
     text: state.searchText.value,
     onType: (text) => replaceParameters({ find: text === '' ? null : text }),
     onEnter: () => triggerAction('nextMatch'),
+    hasMatch: async (text) => state.loaded.peek() !== null && (await reader.find(text)).includes(1),
   });
   const loaded = state.loaded.value;
   const error = state.error.value;
   const errorMessage = error === null ? null : <ErrorMessage error={error} retry={() => location.reload()} />;
+  if (loaded === null && error?.code === 'not-found')
+    return (
+      <div class="page">
+        <TraceNotFound traceId={traceId} error={error} />
+      </div>
+    );
   if (loaded === null) return <div class="page">{errorMessage ?? <p class="quiet appears">Loading trace…</p>}</div>;
   // The name column fits the names, unless the user has resized it.
   const isFitted = settings.value.namesWidth === defaultSettings.namesWidth;
@@ -56,10 +64,10 @@ export function TraceView({ path }: ViewProps) {
         state={state}
         loaded={loaded}
         actions={<TraceActions id={traceId} loaded={loaded} reader={reader} />}
-        conversation={LiveConversation}
+        views={views}
         details={LiveDetailsPanel}
         liveFeatures={liveFeatures}
-        onLeave={() => navigate('/ui/')}
+        onLeave={() => navigate(lastListUrl.peek())}
       />
     </div>
   );

@@ -9,7 +9,7 @@ import { mayHaveRecords, storedRecordsHeader } from '../../src/otlp/logs/stored-
 import { getErrorMessage, sendRequest, setAuthToken, setTenant } from '../api.ts';
 import { buildAgentRun, runToCompletion } from './agents/build-run.ts';
 import { decodeSpanDetails } from './span-details.ts';
-import { findSpans } from './find-spans.ts';
+import { createSpanFinder } from './find-spans.ts';
 import type { WorkerQuery, WorkerRequest, WorkerResponse, WorkerResults, TraceResponses } from './worker-protocol.ts';
 import { analyzeTrace } from './analyze-trace.ts';
 import { getTraceTitle } from './trace-title.ts';
@@ -22,6 +22,7 @@ interface WorkerGlobal {
 }
 const workerGlobal = globalThis as unknown as WorkerGlobal;
 let columns = new SpanColumnTable();
+let findSpans = createSpanFinder(columns);
 /** The partial trace is posted once this many spans have been decoded. */
 const firstBatchSpanCount = 1_000;
 /** Concatenated, the pages form one protobuf message with all spans. */
@@ -40,7 +41,7 @@ workerGlobal.isListening = true;
 
 function runQuery(query: WorkerQuery): WorkerResults[keyof WorkerResults] {
   if (query.kind === 'details') return decodeSpanDetails(columns, query.span);
-  if (query.kind === 'find') return findSpans(columns, query.text);
+  if (query.kind === 'find') return findSpans(query.text);
   return query.kind === 'agents' ? buildAgentRun(columns, query.maxBytes) : new Blob(pages);
 }
 
@@ -72,6 +73,7 @@ async function loadTrace(firstPath: string): Promise<void> {
         const { joinRecords } = await import('../../src/otlp/logs/record-joiner.ts');
         pages = runToCompletion(joinRecords(pages)) as Uint8Array<ArrayBuffer>[];
         columns = new SpanColumnTable();
+        findSpans = createSpanFinder(columns);
         for (const page of pages) decodePage(page);
       }
       postTrace(source, true);

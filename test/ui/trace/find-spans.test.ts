@@ -1,7 +1,7 @@
 /** Tests finding spans within a trace, and decoding a span's details. */
 import { expect, test } from 'vitest';
 import { decodeSpanDetails, formatAnyValue } from '../../../ui/trace/span-details.ts';
-import { findSpans } from '../../../ui/trace/find-spans.ts';
+import { createSpanFinder } from '../../../ui/trace/find-spans.ts';
 import { messageField } from '../../support/protobuf-writer.ts';
 import { encodeAttribute } from '../../support/shop-model.ts';
 import { createColumns } from './fixtures.ts';
@@ -24,7 +24,7 @@ test.each([
   ['nothing', [0, 0]],
   ['', [0, 0]],
 ])('finds the spans that match %s', (text, expected) => {
-  expect([...findSpans(columns, text)]).toEqual(expected);
+  expect([...createSpanFinder(columns)(text)]).toEqual(expected);
 });
 
 test.each([
@@ -36,7 +36,7 @@ test.each([
   );
   const table = createColumns();
   table.addPage(messageField(1, [messageField(2, spans)]));
-  expect([...findSpans(table, 'attempt=2')]).toEqual([0, 1]);
+  expect([...createSpanFinder(table)('attempt=2')]).toEqual([0, 1]);
 });
 
 const unusualAttributes = {
@@ -56,7 +56,51 @@ test.each([
   ['note=note', false],
 ])('matches attributes with unusual keys and values: %j', (text, expected) => {
   const singleSpan = createColumns([{ id: 1, from: 0, to: 9, attributes: unusualAttributes }]);
-  expect([...findSpans(singleSpan, text)]).toEqual([expected ? 1 : 0]);
+  expect([...createSpanFinder(singleSpan)(text)]).toEqual([expected ? 1 : 0]);
+});
+
+const worldAttributes = {
+  russian: 'Ошибка оплаты',
+  german: 'Überweisung an die Hauptstraße',
+  greek: 'ΟΔΟΣΗΜΑΝΣΗ',
+  turkish: 'İstanbul',
+  decomposed: 'Cafe\u0301',
+  escaped: String.raw`{"city":"K\u00f6ln"}`,
+  attempts: 4_711,
+  marked: '\uFEFFid',
+};
+test.each([
+  ['ошибка', true],
+  ['überweisung', true],
+  ['HAUPTSTRASSE', true],
+  ['οδος', true],
+  ['istanbul', true],
+  ['café', true],
+  ['köln', true],
+  ['russian=ОШИБКА ОПЛАТЫ', true],
+  ['4711', true],
+  ['attempts=4711', true],
+  ['attempts=471', false],
+  ['ошибки', false],
+])('ignores case in every script, and finds numbers: %s', (text, expected) => {
+  const table = createColumns([{ id: 1, from: 0, to: 9, attributes: worldAttributes }]);
+  expect([...createSpanFinder(table)(text)]).toEqual([Number(expected)]);
+});
+
+test('keeps a leading byte order mark in a value', () => {
+  const table = createColumns([{ id: 1, from: 0, to: 9, attributes: worldAttributes }]);
+  expect(decodeSpanDetails(table, 0).attributes.at(-1)?.value).toBe('\uFEFFid');
+});
+
+test('finds a span by its ID, also in a page that arrives after the first search', () => {
+  const table = createColumns();
+  const find = createSpanFinder(table);
+  expect([...find('00f067aa0ba902b7')]).toEqual([]);
+  const spans = ['00f067aa0ba902b7', '00f067aa0ba902b8'].map((id) =>
+    messageField(2, [messageField(2, [Buffer.from(id, 'hex')])]),
+  );
+  table.addPage(messageField(1, [messageField(2, spans)]));
+  expect([...find('00F067AA0BA902B7')]).toEqual([1, 0]);
 });
 
 test('includes span and resource attributes in the details', () => {

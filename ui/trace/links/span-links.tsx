@@ -87,7 +87,9 @@ const LinkedSpanList = ({ spans }: { readonly spans: readonly LinkedSpan[] }) =>
         <a class="plain" href={formatUrl({ path: `/ui/trace/${traceId}`, parameters: { span: spanId } })}>
           <bdi>{name || `Trace ${traceId.slice(0, 8)}…`}</bdi>
         </a>
-        {startMs === null ? null : <span class="quiet"> {formatTime(startMs, settings.value.zone)}</span>}
+        {startMs === null ? null : (
+          <span class="quiet"> {formatTime(startMs, settings.value.zone, { date: true })}</span>
+        )}
       </div>
     ))}
   </>

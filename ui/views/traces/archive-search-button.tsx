@@ -3,16 +3,19 @@ import type { ArchiveScanEstimate } from '../../../src/common/api-types.ts';
 import { getJson } from '../../api.ts';
 import { formatBytes, pluralize } from '../../format.ts';
 import { useRequest } from '../../shared/use-request.ts';
-import { buildSearchParameters, loadNextPage, type SearchCriteria } from './search.ts';
+import { replaceParameters } from '../../router.ts';
+import { buildScopeParameters, defersArchive, loadNextPage, type SearchCriteria } from './search.ts';
 
 export function ArchiveSearchButton({ criteria }: { readonly criteria: SearchCriteria }) {
-  const { q, from, to } = buildSearchParameters(criteria);
+  const { q, from, to } = buildScopeParameters(criteria);
   const { value: estimate } = useRequest(JSON.stringify([q, from, to]), (signal) =>
     getJson<ArchiveScanEstimate>('/api/v1/traces/archived', { q, from, to }, signal),
   );
+  // Archived traces can rank anywhere in the other orders, so those lists start again.
+  const search = defersArchive(criteria) ? () => replaceParameters({ archive: 'true' }) : loadNextPage;
   return (
     <>
-      <button onClick={loadNextPage}>Search the archive</button>
+      <button onClick={search}>Search the archive</button>
       {estimate === null || estimate.files === 0
         ? null
         : ` This reads at most ${formatBytes(estimate.bytes)} in ${pluralize(estimate.files, 'file')}.`}

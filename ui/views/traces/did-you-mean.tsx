@@ -3,7 +3,9 @@
  */
 import { replaceParameters } from '../../router.ts';
 import { fetchAttributeKeys, getJson } from '../../api.ts';
+import { suggestQueries } from '../../search-box/query-correction.ts';
 import { formatQueryValue } from '../../search-box/query-syntax.ts';
+import { parseValueQuery } from '../../search-box/value-search.ts';
 import { useRequest } from '../../shared/use-request.ts';
 import { correctFieldOperator, correctAttributeKey, extractAttributeKeys } from './key-correction.ts';
 import { findNearestName } from '../../../src/common/nearest-name.ts';
@@ -12,6 +14,25 @@ import { type CallRates, isComplete } from '../services/rates.ts';
 const serviceConditionPattern = /(^|[\s({-])service([:=])(?:"([^"\\]+)"|([^\s"(){}*/]+))(?=$|[\s)}])/;
 
 export function DidYouMean({ query }: { readonly query: string }) {
+  const value = parseValueQuery(query);
+  return value === null ? <NameCorrection query={query} /> : <SimilarValues value={value} />;
+}
+
+/** The value may be part of a stored one. */
+function SimilarValues({ value }: { readonly value: string }) {
+  const { value: queries } = useRequest(value, () => suggestQueries(value));
+  return (
+    <>
+      {[...(queries ?? []).filter((q) => q !== value), `text:${formatQueryValue(value)}`].map((q) => (
+        <button key={q} onClick={() => replaceParameters({ q })}>
+          Search for <code>{q}</code>
+        </button>
+      ))}
+    </>
+  );
+}
+
+function NameCorrection({ query }: { readonly query: string }) {
   const [, prefix = '', operator = '', quotedName, bareName = ''] = serviceConditionPattern.exec(query) ?? [];
   const name = quotedName ?? bareName;
   const { value: services } = useRequest(name || null, async (signal) => {

@@ -1,8 +1,8 @@
-/** The headline of the traces view: how many traces match, and how many of them failed. The picker shows the range. */
+/** The headline of the traces view: how many traces match, and how many of them failed. */
 import { parseDurationRange, type TraceHistogram, sumHistogram } from '../../charts/heatmap-grid.ts';
 import { capitalize, pluralize, formatCount, toNs } from '../../format.ts';
-import { isRootOnlyQuery } from './search-period.ts';
-import { isCappedList, type SearchState, type SearchCriteria } from './search.ts';
+import { ensureSpanCondition, hasNoStart, isRootOnlyQuery } from './search-period.ts';
+import { hasArchivedGap, type SearchState, type SearchCriteria } from './search.ts';
 
 /** The distinct count of the matching traces. */
 export interface TraceCount {
@@ -33,7 +33,6 @@ interface ListCounts {
 
 export function countListedTraces(
   { traces, trailer }: Pick<SearchState, 'traces' | 'trailer'>,
-  { order }: SearchCriteria,
   fromMs: number,
 ): ListCounts {
   const fromNs = BigInt(toNs(fromMs));
@@ -43,11 +42,37 @@ export function countListedTraces(
     failedCount: tracesInRange.filter(({ errors }) => errors > 0).length,
     isComplete:
       trailer !== null &&
-      !isCappedList(order, traces) &&
       (trailer.skippedFiles ?? []).length === 0 &&
       ((trailer.next === null && !trailer.truncated) ||
         (trailer.searchedTo !== null && BigInt(trailer.searchedTo) < fromNs)),
   };
+}
+
+/** Whether the list has no start, and is complete. The headline then counts its rows, however old they are. */
+export function isWholeList({ criteria, search }: Pick<HeadlineInput, 'criteria' | 'search'>): boolean {
+  if (search?.trailer == null || !hasNoStart(criteria)) return false;
+  return countListedTraces(search, 0).isComplete && !hasArchivedGap(search.trailer);
+}
+
+/** Names the time that the headline counts, if the list reaches further back. Otherwise the picker shows it. */
+export function describeCountedHour(input: Pick<HeadlineInput, 'criteria' | 'search'>): string | null {
+  if (input.search?.trailer == null || !hasNoStart(input.criteria) || isWholeList(input)) return null;
+  return input.criteria.to === null ? 'last hour' : 'final hour';
+}
+
+export function formatHourSuffix(input: HeadlineInput): string {
+  const hour = describeCountedHour(input);
+  return hour === null ? '' : ` (${hour})`;
+}
+
+/** Without span conditions, the chart counts root spans. Returns a note on the listed traces that it therefore omits. */
+export function describeUncountedTraces({ criteria, histogram, search }: HeadlineInput): string {
+  const { q, isSpanList = false } = criteria;
+  if (histogram === null || search === null || isSpanList || ensureSpanCondition(q) === q) return '';
+  const count = search.traces.filter(({ root }) => root === null).length;
+  return count === 0 || countListedTraces(search, histogram.fromMs).isComplete
+    ? ''
+    : `The count above omits traces without a root span, of which this list has ${formatCount(count)}.`;
 }
 
 /**
@@ -60,19 +85,20 @@ export function buildTraceHeadline(input: HeadlineInput): string {
   if (histogram === null || search === null) return pendingMessage;
   const { q } = criteria;
   const [count, failedCount] = sumHistogram(histogram, parseDurationRange(criteria));
-  const listCounts = countListedTraces(search, criteria, histogram.fromMs);
+  const listCounts = countListedTraces(search, isWholeList(input) ? 0 : histogram.fromMs);
+  const suffix = formatHourSuffix(input);
   const countQualifier = getCountQualifier(histogram);
-  // Prefer a complete list to an inexact histogram, because the list has no duplicates.
-  const shouldUseHistogram = countQualifier !== 'at most ' || !listCounts.isComplete;
+  // Prefer a complete list, which has no duplicates, and includes older traces and those without a root span.
+  const shouldUseHistogram = !listCounts.isComplete || (countQualifier !== 'at most ' && count === listCounts.count);
   const total = listCounts.isComplete ? null : formatTraceCount(input.traceCount, listCounts.count);
   if (isRootOnlyQuery(q) && count > 0 && shouldUseHistogram)
-    return `${capitalize(countQualifier)}${pluralize(count, 'trace')}${formatFailedClause(histogram, failedCount, count)}`;
+    return `${capitalize(countQualifier)}${pluralize(count, 'trace')}${formatFailedClause(histogram, failedCount, count)}${suffix}`;
   if (listCounts.count === 0 && total === null) {
     if (search.trailer === null) return pendingMessage;
+    // Without a start, the list reaches further back than the chart.
+    if (search.traces.length > 0) return `At least ${pluralize(search.traces.length, 'trace')}`;
     if (!listCounts.isComplete) return 'No traces found so far';
-    if (hasExpiredTime(input)) return 'The traces may have expired';
-    // Without a time range, the list reaches further back than the chart.
-    return search.traces.length === 0 ? 'No traces' : describeOlderTraces(criteria);
+    return hasExpiredTime(input) ? 'The traces may have expired' : 'No traces';
   }
   const isExact = listCounts.isComplete && (search.trailer?.includesArchive === true || !hasExpiredTime(input));
   const qualifier = isExact ? '' : search.trailer === null && !hasFailed ? 'So far, ' : 'At least ';
@@ -81,11 +107,8 @@ export function buildTraceHeadline(input: HeadlineInput): string {
     listCounts.count,
     listCounts.isComplete || input.traceCount?.isApproximate !== false ? 0 : input.traceCount.count,
   );
-  return `${total ?? qualifier + pluralize(lowerBound, 'trace')}${errorClause}`;
+  return `${total ?? qualifier + pluralize(lowerBound, 'trace')}${errorClause}${suffix}`;
 }
-
-const describeOlderTraces = ({ to }: SearchCriteria): string =>
-  to === null ? 'No traces in the last hour' : 'No traces in the final hour';
 
 /** Returns null unless the count covers the whole time range, and agrees with the list. */
 function formatTraceCount(traceCount: HeadlineInput['traceCount'], listedCount: number): string | null {

@@ -10,7 +10,7 @@ import { runLongQuery } from '../../long-query.ts';
 import { settings } from '../../settings.ts';
 import { download, type DownloadControl, type DownloadedFile, fetchExport } from '../../shared/download.tsx';
 import { parseLastCondition } from './search-period.ts';
-import { parseColumns, sortTraces, buildSearchParameters, type PageTrailer, type SearchCriteria } from './search.ts';
+import { parseColumns, sortTraces, buildScopeParameters, type PageTrailer, type SearchCriteria } from './search.ts';
 import { type ListedSpan, rankSpans } from './span-list.ts';
 import { getRootDurationNs } from './trace-duration.ts';
 
@@ -38,7 +38,7 @@ export function downloadList(
 }
 
 function buildExportPath(criteria: SearchCriteria, format: ExportFormat, amounts: readonly string[]): string {
-  const { q, from, over, upTo, archive } = buildSearchParameters(criteria);
+  const { q, from, over, upTo, archive } = buildScopeParameters(criteria);
   const path = buildRequestPath('/api/v1/export/spans', {
     q,
     from,
@@ -55,15 +55,15 @@ function buildExportPath(criteria: SearchCriteria, format: ExportFormat, amounts
   return path + repeat('column', columns) + repeat('amount', amounts);
 }
 
-/** Only the newest-first order has pages, so the file is sorted here. */
+/** Reads the newest traces first, which is cheapest, and sorts the file here. */
 async function fetchList(
   criteria: SearchCriteria,
   format: FileFormat,
   control: DownloadControl,
 ): Promise<DownloadedFile> {
   const { isSpanList = false, order } = criteria;
-  const search = buildSearchParameters(criteria);
-  const parameters = { ...search, order: null, limit: maxPageSize, matching: isSpanList ? maxPageSize : null };
+  const search = buildScopeParameters(criteria);
+  const parameters = { ...search, limit: maxPageSize, matching: isSpanList ? maxPageSize : null };
   const traces: RankedTrace[] = [];
   let gaps: readonly Gap[] = [];
   const queryWarnings: string[] = [];

@@ -2,7 +2,7 @@
 import { parseGapFields } from '../../../src/common/gap-encoding.ts';
 import { hasGap, isArchivedGap, isUndecidedGap, undecidedTracesMessage } from '../../../src/common/gaps.ts';
 import { pluralize, formatCount, formatTime, toMs, type TimeZone } from '../../format.ts';
-import { isCappedList, type SearchState } from './search.ts';
+import type { SearchState } from './search.ts';
 import { countTruncatedTraces } from './span-list.ts';
 
 export function describeSearchCoverage(
@@ -15,10 +15,8 @@ export function describeSearchCoverage(
   const truncatedCount = isSpanList ? countTruncatedTraces(traces) : 0;
   const sentences: string[] = [];
   const skippedFileNames = [...new Set(trailer.skippedFiles?.map(({ name }) => name))];
-  if (isCappedList(order, traces))
-    sentences.push(
-      `Showing the ${formatCount(rowCount)} ${order} ${isSpanList ? 'spans' : 'traces'}${trailer.truncated ? ' found before the search timed out' : ''}.`,
-    );
+  if (order !== 'newest' && trailer.next !== null)
+    sentences.push(`Showing the ${formatCount(rowCount)} ${order} ${isSpanList ? 'spans' : 'traces'}.`);
   else if (trailer.isArchiveNext === true) sentences.push('The archive may have older matches.');
   else if (trailer.searchedTo !== null && trailer.next !== null)
     sentences.push(`Searched back to ${formatTime(toMs(trailer.searchedTo), zone, { date: true, fraction: false })}.`);

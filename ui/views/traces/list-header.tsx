@@ -1,6 +1,6 @@
 /** The toolbar above the list: result type, sort order, and list options. */
 import { replaceParameters, currentLocation } from '../../router.ts';
-import { capitalize, formatTime } from '../../format.ts';
+import { capitalize, formatClock, formatTime } from '../../format.ts';
 import { settings } from '../../settings.ts';
 import { lazy } from '../../shared/lazy.tsx';
 import { Menu, MenuItem } from '../../shared/menu.tsx';
@@ -30,9 +30,11 @@ export interface ListHeaderProps {
   readonly criteria: SearchCriteria;
   readonly search: SearchState | null;
   readonly refresh: () => void;
+  /** The time at which a restored list ends, unless its time range ends earlier. */
+  readonly pinnedAtMs: number | null;
 }
 
-export function ListHeader({ criteria, search, refresh }: ListHeaderProps) {
+export function ListHeader({ criteria, search, refresh, pinnedAtMs }: ListHeaderProps) {
   const updatedNote =
     search === null || search.traces.length === 0
       ? ''
@@ -56,6 +58,7 @@ export function ListHeader({ criteria, search, refresh }: ListHeaderProps) {
       </div>
       <div class="toolbar">
         <ListTools criteria={criteria} />
+        {pinnedAtMs === null ? null : <span class="quiet">As of {formatClock(pinnedAtMs, settings.value.zone)}</span>}
         <button class="icon" aria-label="Refresh" title={`Refresh (r)${updatedNote}`} onClick={refresh}>
           <svg width="14" height="14" fill="none" stroke="currentColor" stroke-width="1.4" aria-hidden="true">
             <path d="M12 8a5 5 0 1 1-1.2-4.3L12.3 5m.2-4v4.2H8.3" />

@@ -1,8 +1,21 @@
 /** Menus for the trace list: columns, actions and saved searches. */
 import { useEffect, useState } from 'preact/hooks';
-import { currentLocation, replaceParameters, navigate, formatUrl, withParameters } from '../../router.ts';
+import {
+  currentLocation,
+  replaceParameters,
+  navigate,
+  formatUrl,
+  type UiLocation,
+  withParameters,
+} from '../../router.ts';
 import { fetchAttributeKeys } from '../../api.ts';
-import { removeSearch, saveNamedSearch, savedSearches } from '../../search-box/saved-searches.ts';
+import {
+  buildSearchLink,
+  removeSearch,
+  type SavedSearch,
+  savedSearches,
+  saveSearch,
+} from '../../search-box/saved-searches.ts';
 import { DownloadStatus } from '../../shared/download.tsx';
 import { Menu, MenuItem } from '../../shared/menu.tsx';
 import { consumeFormInput, SavedItem } from '../../shared/saved-item.tsx';
@@ -11,6 +24,7 @@ import { updateSettings } from '../../settings.ts';
 import { triggerAction } from '../../shortcuts.ts';
 import { RuleDialog } from '../alerts/create-rule-button.tsx';
 import { downloadList } from './list-download.ts';
+import { formatListPosition } from './list-position.ts';
 import { parseColumns, type SearchCriteria } from './search.ts';
 import { SheetDownload } from './sheet-download.tsx';
 import { teamSearches } from '../../team-settings.ts';
@@ -104,15 +118,26 @@ function ColumnsMenu({ columns }: { readonly columns: readonly string[] }) {
   );
 }
 
-const openSearch = (q: string): void => navigate(formatUrl({ path: '/ui/', parameters: { q } }));
+const openSearch = (search: SavedSearch): void => navigate(buildSearchLink(search));
 
-export function SavedSearchesMenu({ q }: { readonly q: string }) {
+/** Returns the view as a search to save, or null if it is the default one. It applies to whichever tenant is selected. */
+export function toSavedSearch(location: UiLocation): SavedSearch | null {
+  // A position would keep a search without an end from finding newer traces.
+  const position = 'to' in location.parameters ? {} : formatListPosition(null);
+  const { parameters } = withParameters(location, { tenant: null, consistency: null, ...position });
+  const { q = '', ...others } = parameters;
+  if (Object.keys(others).some((name) => name !== 'timeZone')) return { q, name: null, parameters: others };
+  return q === '' ? null : { q, name: null };
+}
+
+export function SavedSearchesMenu() {
+  const search = toSavedSearch(currentLocation.value);
   return (
     <Menu label="Saved">
-      {q === '' ? (
+      {search === null ? (
         <p class="quiet">Run a search to save it here.</p>
       ) : (
-        <form onSubmit={(event) => saveNamedSearch(q, consumeFormInput(event))}>
+        <form onSubmit={(event) => saveSearch({ ...search, name: consumeFormInput(event) })}>
           <label>
             Name <input type="text" required maxLength={60} autocomplete="off" />
           </label>
@@ -120,15 +145,15 @@ export function SavedSearchesMenu({ q }: { readonly q: string }) {
         </form>
       )}
       {teamSearches.value.map((shared, index) => (
-        <SavedItem key={index} name={shared.name} title={shared.q} onOpen={() => openSearch(shared.q)} />
+        <SavedItem key={index} name={shared.name} title={shared.q} onOpen={() => openSearch(shared)} />
       ))}
       {savedSearches.value.map((saved) => (
         <SavedItem
-          key={saved.q}
+          key={buildSearchLink(saved)}
           name={saved.name ?? saved.q}
           title={saved.q}
-          onOpen={() => openSearch(saved.q)}
-          onRemove={() => removeSearch(saved.q)}
+          onOpen={() => openSearch(saved)}
+          onRemove={() => removeSearch(saved)}
         >
           {saved.name ?? <code>{saved.q}</code>}
         </SavedItem>

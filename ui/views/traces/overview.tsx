@@ -18,7 +18,7 @@ import { SegmentedControl } from '../../shared/segmented-control.tsx';
 import { periodOptions, periodPresets, parseDurationMs, defaultPreset } from '../../shared/period.ts';
 import { settings } from '../../settings.ts';
 import { showToast } from '../../shell/clipboard.ts';
-import { buildTraceHeadline, type TraceCount } from './headline.ts';
+import { buildTraceHeadline, describeCountedHour, type TraceCount } from './headline.ts';
 import { isRootOnlyQuery, parseLastCondition, getListPeriod, setLastCondition } from './search-period.ts';
 import type { RankedTrace } from '../../../src/common/api-types.ts';
 import { getErrorMessage, getJson, logOnly } from '../../api.ts';
@@ -37,6 +37,8 @@ const TimeRangePicker = lazy(async () => (await import('../../shared/time-range-
 const SavedSearchesMenu = lazy(async () => (await import('./list-tools.tsx')).SavedSearchesMenu);
 const ReleaseMarkers = lazy(async () => (await import('./release-markers.tsx')).ReleaseMarkers);
 
+const allTimeOption = { value: 'all', label: 'All', title: 'All stored traces. The chart shows the last hour.' };
+
 /** Fewer steps would make the cells too wide. */
 const minSteps = 6;
 /** The minimum size of the failed group. Fewer traces could share attributes by chance. */
@@ -49,6 +51,8 @@ export interface OverviewProps {
   /** Whether the histogram belongs to the previous query. */
   readonly isStale: boolean;
   readonly criteria: SearchCriteria;
+  /** Like `criteria`, with the time range of a restored list. */
+  readonly scope: SearchCriteria;
   readonly search: SearchState | null;
   readonly traceCount: TraceCount | null;
   /** Whether a request failed or was cancelled, so that missing data will not arrive. */
@@ -57,7 +61,16 @@ export interface OverviewProps {
   readonly children?: ComponentChildren;
 }
 
-export function Overview({ histogram, isStale, criteria, search, traceCount, hasFailed, children }: OverviewProps) {
+export function Overview({
+  histogram,
+  isStale,
+  criteria,
+  scope,
+  search,
+  traceCount,
+  hasFailed,
+  children,
+}: OverviewProps) {
   const { q, from, to, isSpanList = false } = criteria;
   const durationRange = parseDurationRange(criteria);
   const durationLabel = formatDurationRange(durationRange);
@@ -102,13 +115,14 @@ export function Overview({ histogram, isStale, criteria, search, traceCount, has
     traceCount,
   });
   const failedQuery = isHistogramFinal && histogram !== null ? buildFailedQuery(histogram, criteria) : null;
+  const isHourCounted = describeCountedHour({ criteria, search }) !== null;
   // Request the explanation only after the list has loaded.
   const canExplain = isHistogramFinal && histogram !== null && search?.trailer != null && search.traces.length > 0;
   const {
     value: explanation,
     error: explanationError,
     retry: retryExplanation,
-  } = useExplanation(criteria, canExplain ? getComparableGroups(histogram, criteria) : []);
+  } = useExplanation(scope, canExplain ? getComparableGroups(histogram, criteria) : []);
   const service = extractSingleService(q);
   const selectArea = (area: HeatmapArea): void =>
     pushParameters({
@@ -126,12 +140,12 @@ export function Overview({ histogram, isStale, criteria, search, traceCount, has
     );
   const actions = (
     <>
-      <SavedSearchesMenu q={q} />
+      <SavedSearchesMenu />
       <SegmentedControl<string>
         label="Time range"
-        options={periodOptions}
-        value={isUnbounded ? defaultPreset : lastCondition}
-        onChange={(preset) => selectPreset(preset === defaultPreset ? null : preset)}
+        options={[allTimeOption, ...periodOptions]}
+        value={isUnbounded ? allTimeOption.value : lastCondition}
+        onChange={(preset) => selectPreset(preset === allTimeOption.value ? null : preset)}
       />
       <TimeRangePicker
         displayed={{
@@ -163,7 +177,12 @@ export function Overview({ histogram, isStale, criteria, search, traceCount, has
         </button>
       )}
       {failedQuery === null ? null : (
-        <button class="bare" onClick={() => replaceParameters({ q: failedQuery })}>
+        <button
+          class="bare"
+          onClick={() =>
+            replaceParameters({ q: isHourCounted ? setLastCondition(failedQuery, defaultPreset) : failedQuery })
+          }
+        >
           Show only failed
         </button>
       )}

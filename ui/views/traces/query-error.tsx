@@ -1,14 +1,36 @@
-/** Shows a query syntax error: its position, the message, and suggested corrections. */
+/** Shows a query syntax error: its position, the message, and suggested corrections. Plain text is searched for instead. */
 import { useEffect, useRef } from 'preact/hooks';
-import { replaceParameters } from '../../router.ts';
+import { type ParameterChanges, replaceParameters } from '../../router.ts';
 import type { ApiError } from '../../api.ts';
-import { suggestQueries } from '../../search-box/query-correction.ts';
+import { isPlainText, resolvePlainText, suggestQueries } from '../../search-box/query-correction.ts';
+import { recordTypedQuery } from '../../search-box/saved-searches.ts';
+import { buildValueQuery, parseValueQuery } from '../../search-box/value-search.ts';
 import { useShortcuts } from '../../shortcuts.ts';
 import { useRequest } from '../../shared/use-request.ts';
 import { InlineCodeText } from '../../shared/inline-code-text.tsx';
 import { ManualLink } from '../../shared/manual-link.tsx';
 
-export function QueryErrorMessage({ query, error }: { readonly query: string; readonly error: ApiError }) {
+interface QueryErrorProps {
+  readonly query: string;
+  readonly error: ApiError;
+  /** Removes the filters that would hide the result of a search for an ID. */
+  readonly valueSearchChanges?: ParameterChanges;
+}
+
+export const QueryErrorMessage = (props: QueryErrorProps) =>
+  isPlainText(props.query) ? <PlainTextSearch {...props} /> : <SyntaxErrorCard {...props} />;
+
+function PlainTextSearch({ query, valueSearchChanges }: QueryErrorProps) {
+  const { value: q } = useRequest(query, () => resolvePlainText(query));
+  useEffect(() => {
+    if (q === null) return;
+    recordTypedQuery(q);
+    replaceParameters({ q, ...(parseValueQuery(q) !== null && valueSearchChanges) });
+  }, [q]);
+  return <p class="quiet appears">Searching…</p>;
+}
+
+function SyntaxErrorCard({ query, error }: QueryErrorProps) {
   const { position, length, suggestion, message } = error;
   const offset = position ?? 0;
   const invalidText = query.slice(offset, offset + Math.max(1, length));
@@ -30,7 +52,12 @@ export function QueryErrorMessage({ query, error }: { readonly query: string; re
           correctedQuery,
           ...(isTextFallback ? [correctedQuery.replace(`*=${invalidText}`, `text:${invalidText}`)] : []),
         ];
-  const corrections = verifiedQueries.length > 0 ? verifiedQueries : isGuess && isLoading ? [] : unverifiedQueries;
+  // An ID can contain an operator, as `order:17` does.
+  const valueQueries = isGuess && /^\S+$/.test(query) ? [buildValueQuery(query)] : [];
+  const corrections =
+    isGuess && isLoading && verifiedQueries.length === 0
+      ? []
+      : [...new Set([...(verifiedQueries.length > 0 ? verifiedQueries : unverifiedQueries), ...valueQueries])];
   /** Whether the user pressed Enter before the corrections had loaded. */
   const isEnterPending = useRef(false);
   const acceptFirstCorrection = (): void => {

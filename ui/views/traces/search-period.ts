@@ -1,6 +1,7 @@
 /** The period of a search: either a `last:1h` condition in its query (docs/search.md), or `from` and `to`. */
 import { hasAlternatives, splitQuery } from '../../search-box/query-syntax.ts';
-import { toAlignedRelativeTime, defaultPreset } from '../../shared/period.ts';
+import { toNs } from '../../format.ts';
+import { toAlignedRelativeTime, defaultPreset, getAlignedStartMs } from '../../shared/period.ts';
 
 /** Returns the value of the query's `last:` condition, such as `1h`, or null if it has none. */
 export function parseLastCondition(query: string): string | null {
@@ -62,6 +63,20 @@ function alignPeriod({ q, from, to }: QueryAndPeriod): QueryAndPeriod {
   return { q: setLastCondition(q, null), from: toAlignedRelativeTime(durationText), to };
 }
 
+/** Without a start, the list covers all stored traces, whereas the chart covers one hour. */
+export const hasNoStart = ({ q, from }: QueryAndPeriod): boolean => from === null && parseLastCondition(q) === null;
+
+/** Returns the period as it was at `atMs`, so that it covers the same spans later. */
+export function pinPeriod<Period extends QueryAndPeriod>(period: Period, atMs: number): Period {
+  const { q, from, to } = period;
+  const atNs = toNs(atMs);
+  if (to !== null) return /^\d+$/.test(to) && BigInt(to) > BigInt(atNs) ? { ...period, to: atNs } : period;
+  const durationText = parseLastCondition(q) ?? '';
+  return from === null && relativeDurationPattern.test(durationText)
+    ? { ...period, q: setLastCondition(q, null), from: toNs(getAlignedStartMs(durationText, atMs)), to: atNs }
+    : { ...period, to: atNs };
+}
+
 /** Returns the parameters for a list of the traces in a period. */
 export const getListPeriod = (period: QueryAndPeriod): QueryAndPeriod => ({
   ...alignPeriod(period),
@@ -70,7 +85,6 @@ export const getListPeriod = (period: QueryAndPeriod): QueryAndPeriod => ({
 
 /** Returns the parameters for the chart, which defaults to the last hour. */
 export function getChartPeriod(parameters: QueryAndPeriod): QueryAndPeriod {
-  const { q, from, to } = parameters;
-  const isUnbounded = from === null && to === null && parseLastCondition(q) === null;
+  const isUnbounded = hasNoStart(parameters) && parameters.to === null;
   return isUnbounded ? { ...parameters, from: toAlignedRelativeTime(defaultPreset) } : alignPeriod(parameters);
 }

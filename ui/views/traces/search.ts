@@ -1,19 +1,21 @@
 /**
- * State of the trace search. Results stream in, newest first. They are kept when the user opens a trace and returns,
+ * State of the trace search. Results stream in, in the selected order. They are kept when the user opens a trace and returns,
  * and are replaced only by a successful response, so an unreachable node does not clear the list.
  */
 import { signal } from '@preact/signals';
 import { hasAgents } from '../../agent-detection.ts';
-import { ApiError, buildRequestPath, streamJsonLines, type QueryParameters } from '../../api.ts';
+import { ApiError, buildRequestPath, logOnly, streamJsonLines, type QueryParameters } from '../../api.ts';
 import { onTracesDeleted } from '../../shared/deleted-traces.ts';
 import { type QueryControl, runLongQuery } from '../../long-query.ts';
 import { formatGapFields, parseGapFields } from '../../../src/common/gap-encoding.ts';
-import { isPermanentGap } from '../../../src/common/gaps.ts';
+import { isArchivedGap, isPermanentGap } from '../../../src/common/gaps.ts';
 import type { ProgressReport } from '../../../src/common/query-progress.ts';
 import { recordSuccessfulSearch } from '../../search-box/saved-searches.ts';
-import { getChartPeriod, getListPeriod, ensureSpanCondition } from './search-period.ts';
+import { getServerTimeMs } from '../../server-clock.ts';
+import type { ListPosition } from './list-position.ts';
+import { getListPeriod, ensureSpanCondition, hasNoStart, pinPeriod } from './search-period.ts';
 import type { TraceOverview, RankedTrace } from '../../../src/common/api-types.ts';
-import { getRootDurationNs } from './trace-duration.ts';
+import { getRankedDurationNs } from './trace-duration.ts';
 import type { ApiResponse } from '../../../src/api/v1/client-types.ts';
 
 /** The last line of a search response (docs/http.md). */
@@ -21,6 +23,8 @@ export type PageTrailer = Omit<ApiResponse<'searchTraces'>, 'traces'>;
 
 export const hasExpiredGap = (trailer: PageTrailer | null): boolean =>
   trailer !== null && parseGapFields(trailer).some(isPermanentGap);
+
+export const hasArchivedGap = (trailer: PageTrailer): boolean => parseGapFields(trailer).some(isArchivedGap);
 
 export type TraceOrder = 'newest' | 'oldest' | 'longest';
 
@@ -48,9 +52,9 @@ export const getCountQuery = ({ q, isSpanList = false }: Pick<SearchCriteria, 'q
 export const parseColumns = ({ columns }: Pick<SearchCriteria, 'columns'>): string[] =>
   columns.split(',').filter((name) => name !== '');
 
-/** The node orders traces by their newest matching span, but the list shows and sorts by their start time. */
+/** The node orders traces by the start of a matching span, but the list shows and sorts by their own start. */
 export function sortTraces<Trace extends TraceOverview>(traces: readonly Trace[], order: TraceOrder): readonly Trace[] {
-  if (order === 'longest') return traces.toSorted((a, b) => getRootDurationNs(b) - getRootDurationNs(a));
+  if (order === 'longest') return traces.toSorted((a, b) => getRankedDurationNs(b) - getRankedDurationNs(a));
   const sign = order === 'oldest' ? -1 : 1;
   return traces.toSorted((a, b) => sign * Number(BigInt(b.startNs) - BigInt(a.startNs)));
 }
@@ -70,6 +74,10 @@ export interface SearchState {
   readonly elapsedMs: number;
   /** Like `requestedAtMs`, but a retry of the list keeps it, and so does not restart the chart's query. */
   readonly chartRequestedAtMs?: number;
+  /** The server's time that the results reflect. Absent until the first page has arrived. */
+  readonly atMs?: number;
+  /** The position that the search restores. It ends the time range, and sets how many pages are loaded. */
+  readonly start?: ListPosition | null;
 }
 
 interface PageRequest {
@@ -78,15 +86,15 @@ interface PageRequest {
   readonly isLong: boolean;
 }
 
-const pageSize = 50;
+export const pageSize = 50;
+/** Spans that arrive late can push the selected trace down. A restored list looks this far beyond its former end. */
+const maxLateTraces = 10 * pageSize;
 /** Maximum number of matching spans to request per trace, in a list of spans. Few traces have more. */
 const maxMatchingSpans = 100;
-/** Results older than this are fetched again when the user returns to the list. */
+/** Results older than this are fetched again when the user opens the list without a position. */
 const maxResultAgeMs = 60_000;
 
 export const currentSearch = signal<SearchState | null>(null);
-/** Module-level, so that the selection survives opening a trace and returning. */
-export const selectedListRow = signal(0);
 let controller = new AbortController();
 /** The most recently requested page. A null cursor stands for the first one. */
 let lastPage: PageRequest = { cursor: null, isLong: false };
@@ -105,40 +113,55 @@ onTracesDeleted(clearSearch);
 
 const isSameCriteria = (a: SearchCriteria, b: SearchCriteria): boolean => JSON.stringify(a) === JSON.stringify(b);
 
-/** Whether the list is cut off at one page. Only the newest-first order supports pagination. */
-export const isCappedList = (order: TraceOrder, traces: readonly unknown[]): boolean =>
-  order !== 'newest' && traces.length >= pageSize;
+/** Returns the criteria that select the rows of a restored list. */
+export const pinCriteria = (criteria: SearchCriteria, start: ListPosition | null): SearchCriteria =>
+  start === null ? criteria : pinPeriod(criteria, start.atMs);
+
+function needsMorePages(
+  { traceCount, rowId }: ListPosition,
+  traces: readonly RankedTrace[],
+  trailer: PageTrailer,
+): boolean {
+  const lacksRow = rowId !== null && !traces.some(({ traceId }) => rowId.startsWith(traceId));
+  return traces.length < traceCount + (lacksRow && trailer.isArchiveNext !== true ? maxLateTraces : 0);
+}
 
 export const isUnfiltered = ({ q, from, to, over, upTo }: SearchCriteria): boolean =>
   [q, from, to, over, upTo].every((value) => value === null || value === '');
 
-/** Whether the search proves that no spans have been stored. Only the newest-first order covers all times. */
+/** Whether the search proves that no spans have been stored. */
 export function isStoreEmpty({ criteria, traces, trailer, error }: SearchState): boolean {
-  const isComplete = error === null && trailer?.next === null && !trailer.truncated && !hasExpiredGap(trailer);
-  return isComplete && traces.length === 0 && isUnfiltered(criteria) && criteria.order === 'newest';
+  const isComplete =
+    error === null &&
+    trailer?.next === null &&
+    !trailer.truncated &&
+    !hasExpiredGap(trailer) &&
+    !hasArchivedGap(trailer);
+  return isComplete && traces.length === 0 && isUnfiltered(criteria);
 }
 
-/** Starts a search, unless fresh results for it already exist. */
-export function ensureSearch(criteria: SearchCriteria): void {
+/** Starts a search, unless the current results are those of `start`, or else fresh. */
+export function ensureSearch(criteria: SearchCriteria, start: ListPosition | null = null): void {
   if (searchContext !== getRequestContext()) clearSearch();
-  const existingSearch = currentSearch.peek();
-  const isFresh =
-    existingSearch !== null &&
-    (existingSearch.trailer?.includesArchive === true || Date.now() - existingSearch.requestedAtMs < maxResultAgeMs);
-  if (isFresh && isSameCriteria(existingSearch.criteria, criteria) && existingSearch.error === null) return;
-  startSearch(criteria);
+  const search = currentSearch.peek();
+  if (search !== null && search.error === null && isSameCriteria(search.criteria, criteria)) {
+    const isFresh = search.trailer?.includesArchive === true || Date.now() - search.requestedAtMs < maxResultAgeMs;
+    const hasRows = search.atMs === start?.atMs && search.traces.length >= (start?.traceCount ?? 0);
+    if (start === null ? isFresh && search.start === null : hasRows || search.start === start) return;
+  }
+  startSearch(criteria, start);
 }
 
 /** Restarts from the first page. If the criteria are unchanged, the current results stay until new ones arrive. */
-export function startSearch(criteria: SearchCriteria): void {
+export function startSearch(criteria: SearchCriteria, start: ListPosition | null = null): void {
   searchContext = getRequestContext();
-  selectedListRow.value = 0;
   const existingSearch = currentSearch.peek();
   if (existingSearch !== null && isSameCriteria({ ...existingSearch.criteria, columns: criteria.columns }, criteria))
-    currentSearch.value = { ...existingSearch, criteria };
+    currentSearch.value = { ...existingSearch, criteria, start };
   else
     currentSearch.value = {
       criteria,
+      start,
       traces: [],
       trailer: null,
       isLoading: true,
@@ -152,7 +175,9 @@ export function startSearch(criteria: SearchCriteria): void {
 export function loadNextPage(): void {
   const existingSearch = currentSearch.peek();
   const { next: cursor = null, truncated = false } = existingSearch?.trailer ?? {};
-  if (existingSearch?.isLoading === false && cursor !== null) void fetchPage({ cursor, isLong: truncated });
+  if (existingSearch?.isLoading !== false || cursor === null) return;
+  // A page of a ranking cannot be continued after a timeout.
+  void fetchPage({ cursor, isLong: truncated || existingSearch.criteria.order !== 'newest' });
 }
 
 export const isLoadingLaterPage = (): boolean => lastPage.cursor !== null;
@@ -186,6 +211,7 @@ async function fetchPage(page: PageRequest, isRetry = false): Promise<void> {
   const { signal: abortSignal } = controller;
   const existingSearch = currentSearch.peek();
   if (existingSearch === null) return;
+  const { criteria, start = null } = existingSearch;
   const update = (changes: Partial<SearchState>): void => {
     const latestSearch = currentSearch.peek();
     if (!abortSignal.aborted && latestSearch !== null) currentSearch.value = { ...latestSearch, ...changes };
@@ -205,7 +231,7 @@ async function fetchPage(page: PageRequest, isRetry = false): Promise<void> {
   let lastRenderMs = 0;
   try {
     let trailer: PageTrailer | null = null;
-    const parameters = { ...buildSearchParameters(existingSearch.criteria), turns, after: cursor };
+    const parameters = { ...buildSearchParameters(pinCriteria(criteria, start)), turns, after: cursor };
     const lines = isLong
       ? fetchLongPage(parameters, { signal: abortSignal, onProgress: (_path, progress) => update({ progress }) })
       : streamJsonLines('/api/v1/traces', parameters, abortSignal);
@@ -225,7 +251,7 @@ async function fetchPage(page: PageRequest, isRetry = false): Promise<void> {
     if (trailer === null) throw new ApiError('cut-off', 'The search was interrupted. Try again.');
     // An empty result keeps the previous `requestedAtMs`, because changing it would refetch the chart.
     const hasNewResults = cursor === null && traces.length > 0;
-    if (hasNewResults) recordSuccessfulSearch(existingSearch.criteria.q);
+    if (hasNewResults) recordSuccessfulSearch(criteria.q);
     const previouslySkippedFiles = cursor === null ? [] : (existingSearch.trailer?.skippedFiles ?? []);
     trailer = { ...trailer, skippedFiles: [...previouslySkippedFiles, ...(trailer.skippedFiles ?? [])] };
     update({
@@ -234,27 +260,40 @@ async function fetchPage(page: PageRequest, isRetry = false): Promise<void> {
       isLoading: false,
       elapsedMs: Date.now() - requestedAtMs,
       ...(hasNewResults && !isLong ? requestTimes : {}),
+      ...(cursor === null && { atMs: start?.atMs ?? getServerTimeMs(requestedAtMs) }),
     });
     // A search of the archive is expensive, so the user decides whether it continues.
     const mustContinue = trailer.truncated && !isLong && trailer.includesArchive !== true;
-    if (mustContinue && !abortSignal.aborted) void fetchPage({ cursor: trailer.next, isLong: true });
+    if (abortSignal.aborted) return;
+    if (mustContinue) void fetchPage({ cursor: trailer.next, isLong: true });
+    else if (start !== null && needsMorePages(start, traces, trailer)) loadNextPage();
   } catch (error) {
     update({ error, isLoading: false, traces: existingSearch.traces.length === 0 ? traces : existingSearch.traces });
   }
 }
 
-export function buildSearchParameters(criteria: SearchCriteria): QueryParameters {
-  const { q, from, to, over, upTo, order, columns, isSpanList = false, archive = null } = criteria;
-  // An empty query lists all traces, even those without a root span. Filtering or sorting by duration requires a `root`
-  // condition.
-  const query = over === null && upTo === null && order !== 'longest' ? q : getCountQuery(criteria);
-  const queryAndPeriod = { q: query, from, to };
-  const matchingSpanLimit = isSpanList ? maxMatchingSpans : null;
-  const options = { over, upTo, limit: pageSize, columns: columns || null, matching: matchingSpanLimit, archive };
-  if (order === 'newest') return { ...getListPeriod(queryAndPeriod), ...options };
-  // Other orders use the chart's period, rather than scanning all stored data.
-  return { ...getListPeriod(getChartPeriod(queryAndPeriod)), ...options, order };
+/** Returns the parameters that select the data. They do not depend on the order. */
+export function buildScopeParameters(criteria: SearchCriteria): QueryParameters {
+  const { q, from, to, over, upTo, columns, archive = null } = criteria;
+  // An empty query lists all traces, even those without a root span. Filtering by duration requires a `root` condition.
+  const query = over === null && upTo === null ? q : getCountQuery(criteria);
+  return { ...getListPeriod({ q: query, from, to }), over, upTo, columns: columns || null, archive };
 }
+
+export function buildSearchParameters(criteria: SearchCriteria): QueryParameters {
+  const { order, isSpanList = false } = criteria;
+  const matching = isSpanList ? maxMatchingSpans : order === 'longest' ? 1 : null;
+  const parameters = { ...buildScopeParameters(criteria), limit: pageSize, matching };
+  if (order === 'newest') return parameters;
+  return { ...parameters, order, ...(defersArchive(criteria) && logOnly) };
+}
+
+/**
+ * A list without a start reads the archive only on request. The node sees to that in the newest-first order, but would
+ * rank the whole archive in the others.
+ */
+export const defersArchive = (criteria: SearchCriteria): boolean =>
+  criteria.order !== 'newest' && criteria.archive === undefined && hasNoStart(criteria);
 
 /** Distinguishes traces from the trailer on the last line of a response. */
 export const isTraceLine = (line: unknown): line is RankedTrace =>

@@ -1,7 +1,7 @@
 /** Lists the matching spans of a search individually, instead of their traces. */
 import type { MatchingSpan, RankedTrace } from '../../../src/common/api-types.ts';
 import { formatUrl } from '../../router.ts';
-import { isCappedList, type TraceOrder, type SearchState } from './search.ts';
+import type { TraceOrder, SearchState } from './search.ts';
 
 export interface ListedSpan {
   readonly trace: RankedTrace;
@@ -35,7 +35,7 @@ export function rankSpans(traces: readonly RankedTrace[], order: TraceOrder, has
 }
 
 export const getListedSpans = ({ traces, trailer, criteria: { order } }: SearchState): ListedSpan[] =>
-  rankSpans(traces, order, order === 'newest' ? trailer?.next !== null : isCappedList(order, traces));
+  rankSpans(traces, order, trailer?.next !== null);
 
 /** Returns a link to the trace, with the span selected. */
 export const buildSpanLink = ({ trace: { traceId }, span: { spanId } }: ListedSpan): string =>

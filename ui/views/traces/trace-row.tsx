@@ -4,7 +4,7 @@ import { getServiceColor } from '../../colors.ts';
 import { formatCount, formatDuration, formatTime, toMs, type TimeZone } from '../../format.ts';
 import { Legend } from '../../shared/legend.tsx';
 import { settings } from '../../settings.ts';
-import { getRootDurationNs } from './trace-duration.ts';
+import { getRankedDurationNs, getRootDurationNs } from './trace-duration.ts';
 import { getTraceLabel } from './trace-label.ts';
 import { getServerTimeMs } from '../../server-clock.ts';
 
@@ -22,7 +22,7 @@ export interface RowProps {
 }
 
 export interface TraceRowProps extends RowProps {
-  readonly trace: TraceOverview & Pick<RankedTrace, 'columns' | 'turn' | 'archived'>;
+  readonly trace: TraceOverview & Pick<RankedTrace, 'columns' | 'turn' | 'archived' | 'matching'>;
   /** For example, `slower than 98% of 4,987 similar calls in that hour`. Absent unless the trace is unusually slow. */
   readonly latencyRank?: string | undefined;
 }
@@ -139,6 +139,9 @@ export function TraceRow({ trace, getBarWidth, isCurrent, isMarked, latencyRank,
           <bdi>{label?.name ?? traceId.slice(0, 8)}</bdi>
           {root === null && label !== null ? <span class="badge">No root span</span> : null}
           {trace.archived === true ? <span class="badge">Archived</span> : null}
+          {getRankedDurationNs(trace) === getRootDurationNs(trace) ? null : (
+            <span class="badge">Longest match {formatDuration(getRankedDurationNs(trace))}</span>
+          )}
           {trace.turn?.asked == null ? null : (
             <span class="quiet">
               {' '}

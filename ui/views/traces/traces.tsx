@@ -2,7 +2,7 @@
 import './traces.css';
 import type { RankedTrace } from '../../../src/common/api-types.ts';
 import { signal } from '@preact/signals';
-import { useEffect, useMemo, useRef } from 'preact/hooks';
+import { useMemo } from 'preact/hooks';
 import {
   replaceParameters,
   navigate,
@@ -10,11 +10,12 @@ import {
   currentLocation,
   formatUrl,
   withPageContext,
+  withParameters,
 } from '../../router.ts';
 import { ApiError } from '../../api.ts';
 import { getLongJson } from '../../long-query.ts';
 import { focusSearchBox, useSearchBox } from '../../search-box/search-box.tsx';
-import { formatDuration, toNs } from '../../format.ts';
+import { formatDuration } from '../../format.ts';
 import { useRowShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { lazy } from '../../shared/lazy.tsx';
@@ -23,7 +24,7 @@ import { settings } from '../../settings.ts';
 import { copyToClipboard, showToast } from '../../shell/clipboard.ts';
 import { buildGroupsLink } from '../explore/explore-link.ts';
 import { createBarScale } from './bar-scale.ts';
-import { getChartPeriod, parseLastCondition, setLastCondition } from './search-period.ts';
+import { getChartPeriod, parseLastCondition, pinPeriod } from './search-period.ts';
 import { ListHeader, getSelectedOrder, orderLabels } from './list-header.tsx';
 import { Overview } from './overview.tsx';
 import { getServiceColor } from '../../colors.ts';
@@ -34,7 +35,9 @@ import {
   getCountQuery,
   isStoreEmpty,
   isUnfiltered,
-  selectedListRow,
+  defersArchive,
+  hasArchivedGap,
+  pinCriteria,
   sortTraces,
   retrySearch,
   type SearchState,
@@ -61,7 +64,9 @@ import { QueryProgress } from '../../shared/query-progress.tsx';
 import { type LongQueryState, useLongQuery } from '../../shared/use-long-query.ts';
 import { useSearch, useSearchPolling } from './use-search.ts';
 import { useTraceCount } from './use-trace-count.ts';
-import { getServerTimeMs } from '../../server-clock.ts';
+import { describeUncountedTraces } from './headline.ts';
+import { formatListPosition } from './list-position.ts';
+import { useListSelection, useListVisit } from './use-list-position.ts';
 import { GapsLink } from '../../shared/manual-link.tsx';
 
 /** Loaded lazily, because they are rarely shown. */
@@ -99,23 +104,32 @@ interface Row {
 const buildRowLink = ({ trace, listedSpan }: Row): string =>
   listedSpan === null ? `/ui/trace/${trace.traceId}` : buildSpanLink(listedSpan);
 
+const getRowId = ({ trace, listedSpan }: Row): string =>
+  listedSpan === null ? trace.traceId : `${trace.traceId}-${listedSpan.span.spanId}`;
+
 export function TracesView() {
   const criteria = getCriteriaFromUrl();
-  const { q, to, order, isSpanList = false } = criteria;
-  const search = useSearch(criteria);
+  const { q, order, isSpanList = false } = criteria;
+  const visit = useListVisit(criteria);
+  const search = useSearch(criteria, visit);
+  const scope = pinCriteria(criteria, visit.start);
+  const refresh = (): void => {
+    replaceParameters(formatListPosition(null));
+    startSearch(criteria);
+  };
   useSearchBox({
     label: 'Search traces, such as service:checkout error >200ms',
     text: q,
     isQuery: true,
     onEnter: (text) => {
-      if (text === q) startSearch(criteria);
+      if (text === q) refresh();
       // `last:` is relative to now, so it replaces any absolute range.
       else pushParameters({ q: text || null, ...(parseLastCondition(text) === null ? {} : { from: null, to: null }) });
     },
   });
-  const chart = useHistogram(criteria, search?.chartRequestedAtMs);
+  const chart = useHistogram(scope, search?.chartRequestedAtMs);
   const { histogram } = chart;
-  const count = useTraceCount(criteria, chart.isStale || chart.isPartial ? null : histogram, search);
+  const count = useTraceCount(scope, chart.isStale || chart.isPartial ? null : histogram, search);
   useSearchPolling(search, chart.isLoading || chart.isCancelled || count.progress !== null);
   const rows = useMemo((): readonly Row[] => {
     if (search === null) return [];
@@ -128,21 +142,15 @@ export function TracesView() {
     () => createBarScale(rows.map(({ trace, listedSpan }) => Number((listedSpan?.span ?? trace).durationNs))),
     [rows],
   );
-  const lastCondition = parseLastCondition(q);
-  const selectedRow = Math.min(selectedListRow.value, rows.length - 1);
+  const rowIds = useMemo(() => rows.map(getRowId), [rows]);
+  const selection = useListSelection({ visit, search, rowIds, hasChart: histogram !== null });
+  const { pageRef, listRef, selectedRow, saveSoon, saveNow } = selection;
   const currentRow = rows[selectedRow];
-  const listRef = useRef<HTMLOListElement>(null);
   const select = (row: number): void => {
     // The archive is searched only on request.
     if (row >= rows.length && search?.trailer?.isArchiveNext !== true) loadNextPage();
-    selectedListRow.value = Math.min(Math.max(row, 0), rows.length - 1);
-    listRef.current?.children[selectedListRow.value]?.scrollIntoView({ block: 'nearest' });
+    selection.select(row);
   };
-  // Restore the scroll position when the user returns from a trace.
-  useEffect(() => {
-    if (selectedListRow.peek() > 0)
-      listRef.current?.children[selectedListRow.peek()]?.scrollIntoView({ block: 'center' });
-  }, []);
   const toggleMark = (id: string): void => {
     const otherMarkedIds = markedTraceIds.peek().filter((markedId) => markedId !== id);
     markedTraceIds.value =
@@ -155,6 +163,7 @@ export function TracesView() {
   };
   useRowShortcuts(selectedRow, select, {
     open: () => {
+      saveNow(selectedRow);
       if (currentRow !== undefined) navigate(buildRowLink(currentRow));
     },
     mark: () => {
@@ -164,22 +173,17 @@ export function TracesView() {
     compare,
     preview: () => (isPreviewOpen.value = !isPreviewOpen.peek()),
     ...(isPreviewOpen.value ? { back: () => (isPreviewOpen.value = false) } : {}),
-    groupBy: () => navigate(buildGroupsLink('service', criteria)),
-    resume: () => startSearch(criteria),
+    groupBy: () => navigate(buildGroupsLink('service', scope)),
+    resume: refresh,
     copyLink: () => {
-      const { parameters } = currentLocation.peek();
+      saveNow();
       // Pin the time range, so that the link shows the same traces later.
-      const timeParameters =
-        histogram === null || search === null || to !== null
-          ? {}
-          : {
-              ...(lastCondition === null ? {} : { q: setLastCondition(q, null), from: toNs(histogram.fromMs) }),
-              to: toNs(getServerTimeMs(search.requestedAtMs)),
-            };
-      const columnParameters = criteria.columns === '' ? {} : { columns: criteria.columns };
-      const link = formatUrl(
-        withPageContext({ path: '/ui/', parameters: { ...parameters, ...timeParameters, ...columnParameters } }),
-      );
+      const pinned = search?.atMs === undefined || criteria.to !== null ? null : pinPeriod(criteria, search.atMs);
+      const changes = {
+        ...(pinned && { q: pinned.q || null, from: pinned.from, to: pinned.to }),
+        columns: criteria.columns || null,
+      };
+      const link = formatUrl(withPageContext(withParameters(currentLocation.peek(), changes)));
       void copyToClipboard(getNodeUrl() + link, `link to these ${isSpanList ? 'spans' : 'traces'}`);
     },
   });
@@ -187,7 +191,11 @@ export function TracesView() {
   if (error instanceof ApiError && error.position !== null)
     return (
       <div class="page">
-        <QueryErrorMessage query={q} error={error} />
+        <QueryErrorMessage
+          query={q}
+          error={error}
+          valueSearchChanges={{ from: null, to: null, range: null, over: null, upTo: null }}
+        />
       </div>
     );
   if (search !== null && isStoreEmpty(search)) return <FirstRun />;
@@ -198,11 +206,12 @@ export function TracesView() {
   const failedQuery = [chart, count].find((query) => query.error !== null);
   const previewedTrace = isPreviewOpen.value ? currentRow?.trace : undefined;
   return (
-    <div class="page traces">
+    <div ref={pageRef} class="page traces" onScroll={saveSoon}>
       <Overview
         histogram={histogram}
         isStale={chart.isStale}
         criteria={criteria}
+        scope={scope}
         search={search}
         traceCount={count.value}
         hasFailed={chart.error !== null || chart.isCancelled || (error !== null && chart.progress === null)}
@@ -228,12 +237,20 @@ export function TracesView() {
       )}
       <div class="listed">
         <section class={`card flush results ${isSpanList ? 'spans' : ''}`} aria-label="Results">
-          <ListHeader criteria={criteria} search={search} refresh={() => startSearch(criteria)} />
+          <ListHeader
+            criteria={scope}
+            search={search}
+            refresh={refresh}
+            pinnedAtMs={scope === criteria ? null : (visit.start?.atMs ?? null)}
+          />
           {isSpanList || search === null ? null : <ServiceLegend traces={search.traces} />}
           {rows.length === 0 ? null : <ColumnHeaders columns={columns} isSpanList={isSpanList} />}
           <ol
             ref={listRef}
             class="found"
+            onClick={({ currentTarget, target }) =>
+              saveNow([...currentTarget.children].findIndex((row) => row.contains(target as Node)))
+            }
             style={getColumnStyle(columns)}
             aria-label={`${isSpanList ? 'Spans' : 'Traces'}, ${orderLabels[order]}`}
           >
@@ -252,7 +269,13 @@ export function TracesView() {
               );
             })}
           </ol>
-          {error === null ? <ListFooter search={search} rowCount={rows.length} /> : null}
+          {error === null ? (
+            <ListFooter
+              search={search}
+              rowCount={rows.length}
+              note={describeUncountedTraces({ criteria, histogram, search })}
+            />
+          ) : null}
         </section>
         {previewedTrace === undefined ? null : <TracePreview trace={previewedTrace} />}
       </div>
@@ -265,7 +288,13 @@ export function TracesView() {
   );
 }
 
-function ListFooter({ search, rowCount }: { readonly search: SearchState | null; readonly rowCount: number }) {
+interface ListFooterProps {
+  readonly search: SearchState | null;
+  readonly rowCount: number;
+  readonly note: string;
+}
+
+function ListFooter({ search, rowCount, note }: ListFooterProps) {
   if (search === null) return null;
   const { trailer, traces, isLoading, criteria, progress = null } = search;
   if (progress !== null) return <QueryProgress queries={[{ progress, cancel: cancelLongPage, retry: loadNextPage }]} />;
@@ -276,14 +305,13 @@ function ListFooter({ search, rowCount }: { readonly search: SearchState | null;
   return (
     <p class={traces.length === 0 ? 'quiet no-results' : 'quiet'}>
       <span>
-        {describeSearchCoverage(search, rowCount, settings.value.zone)}
+        {describeSearchCoverage(search, rowCount, settings.value.zone)} {note}
         {hasExpiredGap(trailer) ? <GapsLink /> : null}
       </span>{' '}
-      {isArchiveNext ? (
+      {isArchiveNext || trailer.next === null ? null : <button onClick={loadNextPage}>Load more</button>}{' '}
+      {isArchiveNext || (defersArchive(criteria) && hasArchivedGap(trailer)) ? (
         <ArchiveSearchButton criteria={criteria} />
-      ) : trailer.next === null ? null : (
-        <button onClick={loadNextPage}>Load more</button>
-      )}{' '}
+      ) : null}{' '}
       {traces.length === 0 && (trailer.next === null || isArchiveNext) ? (
         <>
           <DidYouMean query={search.criteria.q} />{' '}

@@ -9,13 +9,14 @@ import {
   startSearch,
   type SearchCriteria,
 } from './search.ts';
+import type { ListVisit } from './use-list-position.ts';
 
 /** Returns null until the search for these criteria has started. */
-export function useSearch(criteria: SearchCriteria): SearchState | null {
+export function useSearch(criteria: SearchCriteria, visit: ListVisit): SearchState | null {
   const key = JSON.stringify(criteria);
   const latestSearch = currentSearch.value;
   // A layout effect sends the request without waiting for the first paint. It also restarts a cleared search.
-  useLayoutEffect(() => ensureSearch(criteria), [key, latestSearch === null]);
+  useLayoutEffect(() => ensureSearch(criteria, visit.start), [visit, latestSearch === null]);
   useEffect(() => cancelLongPage, []);
   return latestSearch !== null && JSON.stringify(latestSearch.criteria) === key ? latestSearch : null;
 }

@@ -11,7 +11,7 @@ import { getExpiredToMs } from '../../shared/expired-time.ts';
 
 function needsCount(criteria: SearchCriteria, histogram: TraceHistogram | null, search: SearchState | null): boolean {
   if (histogram === null || search?.trailer == null) return false;
-  if (criteria.isSpanList === true || countListedTraces(search, criteria, histogram.fromMs).isComplete) return false;
+  if (criteria.isSpanList === true || countListedTraces(search, histogram.fromMs).isComplete) return false;
   return !isRootOnlyQuery(criteria.q);
 }
 
