@@ -42,12 +42,15 @@ const timeoutMs = 4_000;
 
 /** Null until the first response arrives. */
 export const clusterStatus = signal<ClusterInfo | null>(null);
+/** When `clusterStatus` was received. */
+export const clusterStatusAtMs = signal(0);
 /** The error of the last request, or null if it succeeded. After an error, `clusterStatus` keeps its previous value. */
 export const clusterError = signal<ApiError | null>(null);
 
 async function fetchCluster(): Promise<void> {
   try {
     clusterStatus.value = await getJson<ClusterInfo>('/api/v1/cluster', {}, AbortSignal.timeout(timeoutMs));
+    clusterStatusAtMs.value = Date.now();
     clusterError.value = null;
   } catch (error) {
     const timeoutMessage = `This node has not responded for ${timeoutMs / 1_000} s. Check that it is running.`;

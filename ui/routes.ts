@@ -80,6 +80,14 @@ export const uiRoutes: readonly UiRoute[] = [
     view: lazy(async () => (await import('./views/alerts/alerts.tsx')).AlertsView),
   },
   {
+    path: '/ui/records',
+    title: 'Records',
+    navLabel: 'Records',
+    shortcut: '9',
+    isSecondary: true,
+    view: lazy(async () => (await import('./views/records/records.tsx')).RecordsView),
+  },
+  {
     path: '/ui/cluster',
     title: 'Cluster',
     navLabel: 'Cluster',

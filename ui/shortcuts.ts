@@ -46,7 +46,7 @@ export const commonShortcuts = {
 
 export const viewShortcuts = {
   everywhere: {
-    view: { keys: ['1', '2', '3', '4', '5', '6', '7', '8'], description: 'Switch pages' },
+    view: { keys: ['1', '2', '3', '4', '5', '6', '7', '8', '9'], description: 'Switch pages' },
   },
   charts: {
     earlier: { keys: ['h', 'ArrowLeft'], description: 'Move the cursor earlier' },

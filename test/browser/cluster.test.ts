@@ -124,7 +124,9 @@ test('shows the outage and the new leader after a kill under load, and is operab
   await page
     .getByText(new RegExp(`^${firstLeaderId} became unreachable, and n. was elected leader. Writes paused for`))
     .waitFor();
-  await page.getByText('cannot tolerate another failure').first().waitFor();
+  await page.getByText('cannot tolerate another failure').waitFor();
+  const header = page.locator('.page-header');
+  await header.getByText(`Next step: Restart ${firstLeaderId},`).waitFor();
   const acked = traffic.acked();
   await eventually('acknowledgements to resume', async () => traffic.acked() > acked);
 
@@ -147,6 +149,13 @@ test('shows the outage and the new leader after a kill under load, and is operab
   await cluster.node(otherNode.id).kill('SIGKILL');
   await page.getByText(`Stale reads from ${pageNode.id} still work`).waitFor();
   await page.getByText(/stalled for [\d.]+ s/).waitFor();
+  await header.getByText(/Next step: Restart n. or n.\./).waitFor();
+  // The node explains a missing leader once the election has stalled for some seconds.
+  await page.getByText(/stalled for (?:[4-9]|\d\d+)\.\d s/).waitFor();
+  const countMentions = async (text: string): Promise<number> =>
+    (await page.getByRole('main').innerText()).split(text).length - 1;
+  for (const fact of ['Restart ', `cannot reach ${firstLeaderId}`, `cannot reach ${otherNode.id}`])
+    await eventually(`one mention of "${fact}"`, async () => (await countMentions(fact)) === 1);
   expect(await findAccessibilityViolations(page)).toEqual([]);
   await page.emulateMedia({ colorScheme: 'light' });
   expect(await findAccessibilityViolations(page)).toEqual([]);
@@ -160,6 +169,9 @@ test('shows the outage and the new leader after a kill under load, and is operab
     .filter({ hasText: `${pageNode.id} is not responding` })
     .waitFor();
   expect(await page.getByRole('heading', { level: 1 }).textContent()).not.toContain('tolerate');
+  await page.getByText('Last known state').waitFor();
+  for (const text of ['Voters up', 'Make leader']) expect(await countMentions(text)).toBe(0);
+  expect(await findAccessibilityViolations(page)).toEqual([]);
   await page.keyboard.press('Enter');
   await page.getByRole('heading', { name: 'has been leader since' }).waitFor();
   expect(page.url()).not.toContain(pageNode.url);

@@ -42,10 +42,13 @@ async function openAs(client: string, width: number, prepare?: (page: Page) => P
   return page;
 }
 
-test('hides the delete button from a read-only user', async () => {
+test('hides the delete button and the Records page from a read-only user', async () => {
   const page = await openAs('bob', 1_280);
   await page.waitForLoadState('networkidle');
   expect(await page.getByRole('button', { name: 'Delete trace…' }).count()).toBe(0);
+  await page.keyboard.press('9');
+  await page.getByText('Only administrators can manage records').waitFor();
+  expect(await page.getByLabel('Query', { exact: true }).count()).toBe(0);
   await page.close();
 });
 
@@ -92,7 +95,8 @@ test('deletes a trace with a ticket once the user confirms the span count', asyn
   expect(await button.isDisabled()).toBe(true);
   await dialog.getByLabel('Type 2 to confirm').fill('2');
   await button.click();
-  await page.getByText('The trace was deleted.').waitFor();
+  await page.getByRole('button', { name: 'Deletion 1', expanded: true }).waitFor();
+  await page.getByText('1 trace with 2 spans, deleted by ada').waitFor();
   const response = await fetchAsAdmin('/api/v1/deletions/1');
   expect(await response.json()).toMatchObject({ traces: 1, spans: 2, ticket: 'DSR-812', by: 'ada' });
   await page.close();
@@ -112,6 +116,8 @@ test('removes a deleted trace from the list that it was opened from', async () =
   const dialog = page.getByRole('dialog', { name: 'Delete trace' });
   await dialog.getByLabel('Type 1 to confirm').fill('1');
   await dialog.getByRole('button', { name: 'Delete' }).click();
+  await page.getByRole('region', { name: 'Deletions' }).waitFor();
+  await page.getByRole('navigation').getByRole('link', { name: 'Traces' }).click();
   await getRow('b').waitFor();
   expect(await getRow('a').count()).toBe(0);
   await page.close();

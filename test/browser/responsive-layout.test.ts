@@ -69,6 +69,7 @@ test.each([
   ['explore', () => '/ui/explore?measure=count,p99&by=service,operation&compare=previous'],
   ['the map', () => '/ui/map'],
   ['tail', () => '/ui/tail'],
+  ['records', () => '/ui/records'],
   ['the cluster', () => '/ui/cluster'],
 ])('has no horizontal overflow at any width: %s', async (_, getPath) => {
   const page = await browser.open(node.url + getPath(ids), 'light');

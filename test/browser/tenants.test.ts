@@ -121,6 +121,21 @@ test("shows the spans of all the user's tenants if no tenant is selected", async
   await page.close();
 });
 
+test('asks an administrator of several tenants to choose one before a deletion', async () => {
+  const page = await openAs('team', `/ui/trace/${traceId}`);
+  await page.getByText('Actions', { exact: true }).click();
+  await page.getByRole('button', { name: 'Delete trace…' }).click();
+  const dialog = page.getByRole('dialog', { name: 'Choose a tenant' });
+  await dialog.getByRole('button', { name: 'Close' }).click();
+  await page.getByRole('link', { name: 'Records' }).click();
+  await page.getByRole('main').getByRole('button', { name: 'staging' }).click();
+  await page.getByLabel('Query', { exact: true }).fill(`trace:${traceId}`);
+  await page.keyboard.press('Enter');
+  await page.getByText('1 span in 1 trace matches.').waitFor();
+  await page.getByText('in the tenant staging').waitFor();
+  await page.close();
+});
+
 test('lets a user with all tenants type a name', async () => {
   const page = await openAs('ops', '/ui/');
   await getSwitcher(page).locator('summary', { hasText: 'All tenants' }).click();

@@ -95,6 +95,7 @@ async function captureNormalViews(cluster: TestCluster): Promise<void> {
   await capture('map', `${url}/ui/map`, / since /);
   await capture('exceptions', `${url}/ui/exceptions`, / recorded an exception/);
   await capture('tail', `${url}/ui/tail`, / traces received/);
+  await capture('records', `${url}/ui/records`, /No deletions/);
   await capture('keys', `${url}/ui/`, /\d traces/, '?');
   const slowCall = Array.from({ length: 100 }, () => shop.createCheckoutTrace()).find(
     ({ calls }) => (calls?.[1]?.calls?.length ?? 0) > 60,

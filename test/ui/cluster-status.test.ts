@@ -16,6 +16,7 @@ import {
   getClusterNotes,
   describeRole,
   describeCluster,
+  describeNextStep,
   getImpairedVoters,
   excludeRemovedMembers,
 } from '../../ui/views/cluster/cluster-summary.ts';
@@ -330,4 +331,49 @@ test('warns about an election only if it does not finish', () => {
   expect(getClusterNotes(createStatus({ ...waiting, stalledMs: 4_000 }))).toEqual([
     'No leader: n1 is not connected to n2.',
   ]);
+});
+
+test.each([
+  ['all voters are up', {}, null],
+  [
+    'only a learner is down',
+    { members: [...createStatus().members, createMember('n4', { ...down, learner: true })] },
+    null,
+  ],
+  ['one voter is down', withMembers(down), expect.stringMatching(/^Restart n1,.*check the network/)],
+  ['two voters are down', withMembers(down, down), expect.stringMatching(/^Restart n1 or n2\./)],
+  [
+    'two voters are down in AP mode',
+    { ...withMembers(down, down), mode: 'ap' as const },
+    expect.stringMatching(/^Restart n1 or n2\./),
+  ],
+  [
+    'a voter has lost its data',
+    withMembers({ voter: false }),
+    expect.stringMatching(/^Check the disk on n1(?!.*network)/),
+  ],
+])('names the next step if %s', (_, overrides, expected) => {
+  expect(describeNextStep(createStatus(overrides))).toEqual(expected);
+});
+
+test('states each broken link once, and keeps the other reasons for a missing leader', () => {
+  const brokenLinks = ['n3', 'n4'].map((from) => ({ from, to: 'n1', channel: 'control' as const, error: 'refused' }));
+  const outage = {
+    leader: null,
+    ready: false,
+    stalledMs: 9_000,
+    brokenLinks,
+    voterSets: [['n1', 'n2', 'n3', 'n4']],
+    members: [
+      createMember('n1', down),
+      createMember('n2', down),
+      createMember('n3'),
+      createMember('n4', { waiting: 'no leader: n4 cannot reach n1 (refused); n4 is not connected to n2' }),
+    ],
+  };
+  const waiting = 'no leader: n3 cannot reach n1 (refused); n3 is not connected to n2';
+  expect(getClusterNotes(createStatus({ ...outage, waiting }))).toEqual(['n3 and n4 cannot reach n1 (refused).']);
+  expect(getClusterNotes(createStatus({ ...outage, waiting: `${waiting}; n4 lost entries` })).at(-1)).toBe(
+    'No leader: n4 lost entries.',
+  );
 });

@@ -1,8 +1,10 @@
 /** Caches responses while the user types. Failed requests are evicted. */
 import { getJson } from '../api.ts';
+import { onTracesDeleted } from '../shared/deleted-traces.ts';
 
 const cache = new Map<string, { readonly requestedAtMs: number; readonly response: Promise<unknown> }>();
 const ttlMs = 30_000;
+onTracesDeleted(() => cache.clear());
 
 export function getCachedJson<Body>(path: string): Promise<Body> {
   const cached = cache.get(path);

@@ -28,6 +28,7 @@ export function recordSuccessfulSearch(q: string): void {
 export const saveSearch = (search: SavedSearch): void => updateSearches((searches) => withSearch(searches, search));
 export const removeSearch = (search: SavedSearch): void =>
   updateSearches((searches) => searches.filter((other) => !isSameSearch(other, search)));
+export const clearRecentSearches = (): void => recentSlot.write([]);
 
 export const buildSearchLink = ({ q, parameters }: SavedSearch): string =>
   formatUrl({ path: '/ui/', parameters: { ...(q !== '' && { q }), ...parameters } });

@@ -1,12 +1,10 @@
 /** Actions on a whole trace: move to neighboring traces of the same operation, compare, download and delete. */
-import { useState } from 'preact/hooks';
 import { getErrorMessage } from '../api.ts';
 import { navigate } from '../router.ts';
 import { useShortcuts } from '../shortcuts.ts';
-import { lazy } from '../shared/lazy.tsx';
-import { Menu, MenuItem } from '../shared/menu.tsx';
+import { MenuItem } from '../shared/menu.tsx';
 import { showToast } from '../shell/clipboard.ts';
-import { useCanDelete } from './deletion/use-can-delete.ts';
+import { ActionsMenu } from './deletion/actions-menu.tsx';
 import type { AnalyzedTrace } from './worker-protocol.ts';
 import type { TraceReader } from './trace-reader.ts';
 import { getRootOperation, findNextTrace, findPreviousTrace } from './same-operation.ts';
@@ -20,13 +18,9 @@ interface TraceActionsProps {
   readonly reader: TraceReader;
 }
 
-const DeleteDialog = lazy(async () => (await import('./deletion/delete-dialog.tsx')).DeleteDialog);
-
 export function TraceActions({ id, loaded, reader }: TraceActionsProps) {
   const { trace } = loaded;
   const root = findMainRoot(trace);
-  const canDelete = useCanDelete();
-  const [isDialogOpen, setIsDialogOpen] = useState(false);
   const openRelatedTrace = async (relation: 'earlier' | 'later' | 'median'): Promise<void> => {
     if (root === noIndex || trace.isOrphan[root] === 1)
       return showToast('Cannot find related traces, because the root span is missing.');
@@ -73,20 +67,9 @@ export function TraceActions({ id, loaded, reader }: TraceActionsProps) {
       <button title="Compare with the median trace of this operation (b)" onClick={compare}>
         Compare
       </button>
-      <Menu label="Actions">
+      <ActionsMenu traceId={id} spanCount={loaded.isComplete ? trace.spanCount : null}>
         <MenuItem onSelect={withErrorToast(save)}>Download as HTML</MenuItem>
-        {canDelete && loaded.isComplete ? (
-          <>
-            <hr />
-            <MenuItem isDestructive onSelect={() => setIsDialogOpen(true)}>
-              Delete trace…
-            </MenuItem>
-          </>
-        ) : null}
-      </Menu>
-      {isDialogOpen ? (
-        <DeleteDialog traceId={id} spanCount={trace.spanCount} close={() => setIsDialogOpen(false)} />
-      ) : null}
+      </ActionsMenu>
     </div>
   );
 }

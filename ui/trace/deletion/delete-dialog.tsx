@@ -1,98 +1,54 @@
 /** A dialog that permanently deletes the trace. The user confirms by typing the span count. */
-import './deletion.css';
-import { useEffect, useRef, useState } from 'preact/hooks';
-import type { DeletionResult } from '../../../src/common/api-types.ts';
-import { navigate } from '../../router.ts';
-import { getTenant, postJson } from '../../api.ts';
+import { summarizeGaps } from '../../../src/common/deletion-preview.ts';
 import { pluralize } from '../../format.ts';
-import { ErrorMessage } from '../../shared/error-message.tsx';
-import { showToast } from '../../shell/clipboard.ts';
-import { reportTracesDeleted } from '../../shared/deleted-traces.ts';
+import { formatUrl, navigate } from '../../router.ts';
+import { deleteTrace, formatDeletionKey } from '../../views/records/deletion-requests.ts';
+import { DeletionConfirmation, formatTenantPhrase, MessageDialog, RecordsDialog } from '../../views/records/forms.tsx';
+import type { Hold } from '../../views/records/hold-requests.ts';
+import { useAction } from '../../views/records/use-action.ts';
 
 interface DeleteDialogProps {
+  readonly tenant: string;
   readonly traceId: string;
   readonly spanCount: number;
+  readonly holds: readonly Hold[];
   readonly close: () => void;
 }
 
-export function DeleteDialog({ traceId, spanCount, close }: DeleteDialogProps) {
-  const dialog = useRef<HTMLDialogElement>(null);
-  const [ticket, setTicket] = useState('');
-  const [confirmation, setConfirmation] = useState('');
-  const [isSubmitting, setIsSubmitting] = useState(false);
-  const [error, setError] = useState<unknown>(null);
-  useEffect(() => dialog.current?.showModal(), []);
-  const submit = async (event: Event): Promise<void> => {
-    event.preventDefault();
-    setIsSubmitting(true);
-    setError(null);
-    try {
-      const response = await postJson('/api/v1/deletions', { traceId, ...(ticket.trim() === '' ? {} : { ticket }) });
-      const { gaps } = (await response.json()) as DeletionResult;
-      const warnings = gaps.filter((gap) => gap.mayRemainReadable).map(({ message }) => message);
-      if (warnings.length > 0) throw new Error(`The deletion was recorded, but is incomplete. ${warnings.join(' ')}`);
-    } catch (deletionError) {
-      setError(deletionError);
-      setIsSubmitting(false);
-      return;
-    } finally {
-      // Even a request that failed may have deleted the trace.
-      reportTracesDeleted();
-    }
-    close();
-    navigate('/ui/');
-    showToast('The trace was deleted.');
-  };
-  return (
-    <dialog ref={dialog} class="deletion" aria-label="Delete trace" onClose={close}>
-      <form onSubmit={(event) => void submit(event)}>
-        <h2>Delete trace?</h2>
+export function DeleteDialog({ tenant, traceId, spanCount, holds, close }: DeleteDialogProps) {
+  const action = useAction();
+  if (holds.length > 0)
+    return (
+      <MessageDialog title="Delete trace" close={close}>
         <p>
-          This deletes{' '}
-          {spanCount === 0
-            ? 'the log records'
-            : spanCount === 1
-              ? 'the only span'
-              : `all ${pluralize(spanCount, 'span')}`}{' '}
-          of this trace{getTenant() === null ? '' : ` in the tenant ${getTenant()}`} from every node and from the
-          archive. It cannot be undone.
+          This trace cannot be deleted while it is held for <b>{holds.map(({ ticket }) => ticket).join(', ')}</b>. You
+          can release a hold on the Records page.
         </p>
-        <code class="quiet">{traceId}</code>
-        <label>
-          <span>
-            Ticket <span class="quiet">(optional; stored permanently, so omit personal data)</span>
-          </span>
-          <input
-            value={ticket}
-            maxLength={200}
-            autocomplete="off"
-            placeholder="DSR-812"
-            onInput={({ currentTarget }) => setTicket(currentTarget.value)}
-          />
-        </label>
-        <label>
-          Type {spanCount} to confirm
-          <input
-            value={confirmation}
-            inputMode="numeric"
-            autocomplete="off"
-            onInput={({ currentTarget }) => setConfirmation(currentTarget.value)}
-          />
-        </label>
-        {error === null ? null : <ErrorMessage error={error} />}
-        <div class="toolbar">
-          <button type="button" onClick={close}>
-            Cancel
-          </button>
-          <button
-            type="submit"
-            class="primary danger"
-            disabled={isSubmitting || confirmation.trim() !== String(spanCount)}
-          >
-            {isSubmitting ? 'Deleting…' : 'Delete trace'}
-          </button>
-        </div>
-      </form>
-    </dialog>
+      </MessageDialog>
+    );
+  const request = async (ticket: string): Promise<void> => {
+    const result = await deleteTrace(tenant, traceId, ticket);
+    const { complete, gaps } = summarizeGaps(result.gaps);
+    const warnings = gaps.filter((gap) => gap.mayRemainReadable).map(({ message }) => message);
+    if (!complete) throw new Error(`The deletion was recorded, but is incomplete. ${warnings.join(' ')}`);
+    navigate(formatUrl({ path: '/ui/records', parameters: { deletion: formatDeletionKey(result) } }));
+  };
+  const contents =
+    spanCount === 0 ? 'the log records' : spanCount === 1 ? 'the only span' : `all ${pluralize(spanCount, 'span')}`;
+  return (
+    <RecordsDialog title="Delete trace" close={close}>
+      <p>
+        This deletes {contents} of this trace{formatTenantPhrase()} from every node and from the archive. It cannot be
+        undone.
+      </p>
+      <code class="quiet">{traceId}</code>
+      <DeletionConfirmation
+        action={action}
+        count={spanCount}
+        submitLabel="Delete trace"
+        request={request}
+        cancel={close}
+      />
+    </RecordsDialog>
   );
 }

@@ -7,6 +7,7 @@ import {
   joinNames,
   computeQuorumSize,
   evaluateQuorum,
+  describeFailureImpact,
   describeFaultTolerance,
   type QuorumState,
 } from './failure-impact.ts';
@@ -81,6 +82,18 @@ export function describeCluster(cluster: ClusterInfo, leaderSinceLabel: string |
   };
 }
 
+/** Returns what the operator should do about the voters that are unavailable, or null if there are none. */
+export function describeNextStep(cluster: ClusterInfo): string | null {
+  const unavailableNodes = getUnavailableNodes(cluster);
+  const impairedVoters = getImpairedVoters(cluster);
+  const { failedVoters } = evaluateQuorum(cluster.voterSets, unavailableNodes);
+  if (failedVoters.length === 0) return null;
+  const { remedy } = describeFailureImpact(cluster, unavailableNodes, impairedVoters);
+  // A node cannot distinguish a stopped peer from a partition.
+  const mayBePartitioned = failedVoters.some((id) => !impairedVoters.has(id));
+  return mayBePartitioned ? `${remedy} If a node is running but unreachable, check the network instead.` : remedy;
+}
+
 /** Describes how quickly acknowledged spans reach other disks in AP mode. */
 function describeReplication(
   { members }: ClusterInfo,
@@ -136,6 +149,7 @@ export function getClusterNotes(cluster: ClusterInfo): string[] {
   const { waiting: notReadyReason, unsettled: undrainedMembers } = cluster;
   // Most elections finish before a note could be read.
   const isBriefElection = leader === null && (stalledMs ?? 0) < electionGraceMs;
+  const ownReason = ready || isBriefElection ? null : omitStatedFindings(notReadyReason, cluster);
   return [
     // `applicants` lists the nodes that are waiting to be added to the cluster.
     ...applicants.map(({ id: node, peer }) =>
@@ -155,15 +169,44 @@ export function getClusterNotes(cluster: ClusterInfo): string[] {
           ? `${id} is low on disk space, and rejects exports.`
           : `${id} is out of disk space, and stores no new spans.`,
       ),
-    ...cluster.brokenLinks.map((link) => `${describeBrokenLink(link)}.`),
-    ...(isBriefElection ? [] : members).flatMap(({ id, waiting }) =>
-      id === cluster.id || waiting === null ? [] : [`${id} is not ready: ${waiting}.`],
-    ),
+    ...describeBrokenLinks(cluster),
+    ...(isBriefElection ? [] : members).flatMap(({ id, connected, waiting }) => {
+      const reason = id === cluster.id || !connected ? null : omitStatedFindings(waiting, cluster);
+      return reason === null ? [] : [`${id} is not ready: ${reason}.`];
+    }),
     ...(clockAlarm === null ? [] : [clockAlarm]),
     ...(cluster.policy?.conflicts ?? []).map(({ message }) => `${message}.`),
     ...cluster.disagreements.map(({ message }) => `${capitalize(message)}.`),
-    ...(ready || notReadyReason === null || isBriefElection ? [] : [`${capitalize(notReadyReason)}.`]),
+    ...(ownReason === null ? [] : [`${capitalize(ownReason)}.`]),
   ];
+}
+
+/** Returns one note for all broken links, in which nodes that fail to reach a peer in the same way share a sentence. */
+function describeBrokenLinks({ brokenLinks }: ClusterInfo): string[] {
+  const groups = Map.groupBy(brokenLinks, ({ to, channel, error }) => JSON.stringify([to, channel, error]));
+  const sentences = [...groups.values()].flatMap((links) =>
+    links
+      .slice(0, 1)
+      .map((link) => `${describeBrokenLink({ ...link, from: joinNames(links.map(({ from }) => from)) })}.`),
+  );
+  return sentences.length === 0 ? [] : [sentences.join(' ')];
+}
+
+/**
+ * A node without a leader explains that by its connections (`explainNoLeader`), which the page already shows as broken
+ * links and unreachable members. Returns the rest of the reason, or null if nothing remains.
+ */
+function omitStatedFindings(reason: string | null, { brokenLinks, members }: ClusterInfo): string | null {
+  const prefix = 'no leader: ';
+  if (reason?.startsWith(prefix) !== true) return reason;
+  const isStated = (finding: string): boolean =>
+    brokenLinks.some((link) => finding === describeBrokenLink(link)) ||
+    members.some(({ id, connected }) => !connected && finding.endsWith(` is not connected to ${id}`));
+  const findings = reason
+    .slice(prefix.length)
+    .split('; ')
+    .filter((finding) => !isStated(finding));
+  return findings.length === 0 ? null : prefix + findings.join('; ');
 }
 
 /**

@@ -4,7 +4,13 @@ import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { dayMs } from '../../../src/common/units.ts';
 import { replaceParameters, currentLocation } from '../../router.ts';
 import { getJson } from '../../api.ts';
-import { type ClusterInfo, clusterStatus, clusterError, startFastPolling } from '../../cluster-status.ts';
+import {
+  type ClusterInfo,
+  clusterStatus,
+  clusterStatusAtMs,
+  clusterError,
+  startFastPolling,
+} from '../../cluster-status.ts';
 import { formatCount, formatTime } from '../../format.ts';
 import { triggerAction, useShortcuts } from '../../shortcuts.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
@@ -23,6 +29,7 @@ import {
   getUnavailableNodes,
   getClusterNotes,
   describeCluster,
+  describeNextStep,
   getTransferBlocker,
   getImpairedVoters,
   excludeRemovedMembers,
@@ -52,8 +59,12 @@ export function ClusterView() {
   );
   const [pausedSnapshot, setPausedSnapshot] = useState<ClusterSnapshot | null>(null);
   const liveSnapshot: ClusterSnapshot | null =
-    latestStatus === null ? null : { status: latestStatus, history: historyRequest.value, atMs: Date.now() };
+    latestStatus === null
+      ? null
+      : { status: latestStatus, history: historyRequest.value, atMs: clusterStatusAtMs.value };
   const snapshot = pausedSnapshot ?? liveSnapshot;
+  // After a failed poll, the status is that of the last successful one.
+  const isStale = clusterError.value !== null;
   const [selectedRow, setSelectedRow] = useState(0);
   const [isConfirming, setIsConfirming] = useState(false);
   const members = snapshot?.status.members ?? [];
@@ -82,7 +93,7 @@ export function ClusterView() {
     resume: () => setPausedSnapshot(null),
     transferLeadership: () => {
       const member = members[selectedRow];
-      if (snapshot === null || member === undefined) return;
+      if (snapshot === null || member === undefined || isStale) return;
       const blocker = getTransferBlocker(snapshot.status, member);
       if (blocker === null) setIsConfirming(true);
       else showToast(blocker);
@@ -101,13 +112,12 @@ export function ClusterView() {
   const { zone } = settings.value;
   const formatTimestamp = (ms: number): string =>
     formatTime(ms, zone, { date: snapshot.atMs - ms > dayMs, fraction: false });
-  const notes = clusterStatus.value === null ? [] : getClusterNotes(clusterStatus.value);
+  const notes = clusterStatus.value === null || isStale ? [] : getClusterNotes(clusterStatus.value);
+  const nextStep = isStale ? null : describeNextStep(status);
   const summary = describeCluster(status, status.leaderSinceMs === null ? null : formatTimestamp(status.leaderSinceMs));
   const isPaused = pausedSnapshot !== null;
-  // After a failed poll, the status is that of the last successful one.
-  const isStale = clusterError.value !== null;
   return (
-    <div class="page cluster">
+    <div class={isStale ? 'page cluster out-of-date' : 'page cluster'}>
       <PageHeader
         title={
           isStale ? (
@@ -120,7 +130,14 @@ export function ClusterView() {
         }
         actions={<button onClick={() => triggerAction('pause')}>{isPaused ? 'Resume' : 'Pause'}</button>}
       >
-        {isStale ? null : (
+        {nextStep === null ? null : (
+          <p class="next-step">
+            <b>Next step:</b> <InlineCodeText text={nextStep} />
+          </p>
+        )}
+        {isStale ? (
+          <p class="sentence">Showing its state at {formatTimestamp(snapshot.atMs)}.</p>
+        ) : (
           <p class="sentence">
             <StallTimer status={status} isPaused={isPaused} /> {summary.detail}{' '}
             {status.leader === null && status.mode === 'cp' ? (
@@ -140,9 +157,10 @@ export function ClusterView() {
           <InlineCodeText text={note} />
         </p>
       ))}
-      <ClusterStats status={status} />
+      {isStale ? null : <ClusterStats status={status} />}
       <MemberList
         status={status}
+        isStale={isStale}
         simulatedDown={simulatedDown}
         selectedRow={selectedRow}
         onSelect={select}
@@ -157,7 +175,9 @@ export function ClusterView() {
         {snapshot.history === null ? null : (
           <EventList history={snapshot.history} status={status} formatTimestamp={formatTimestamp} />
         )}
-        <FailureSimulator status={status} simulatedDown={simulatedDown} onToggle={toggleSimulatedFailure} />
+        {isStale ? null : (
+          <FailureSimulator status={status} simulatedDown={simulatedDown} onToggle={toggleSimulatedFailure} />
+        )}
         {backups.length === 0 ? null : <BackupList backups={backups} formatTimestamp={formatTimestamp} />}
       </div>
     </div>
@@ -253,7 +273,9 @@ interface FailureSimulatorProps {
 function FailureSimulator({ status, simulatedDown, onToggle }: FailureSimulatorProps) {
   const unavailableNodes = getUnavailableNodes(status);
   const downNodes = new Set([...unavailableNodes, ...simulatedDown]);
-  const impact = downNodes.size === 0 ? null : describeFailureImpact(status, downNodes, getImpairedVoters(status));
+  // The header already describes the failures that are real.
+  const isSimulating = downNodes.size > unavailableNodes.size;
+  const impact = isSimulating ? describeFailureImpact(status, downNodes, getImpairedVoters(status)) : null;
   return (
     <Card title="Failure simulator" description="Does not affect the cluster" class="what-if">
       <div class="toolbar" role="group" aria-label="Failed nodes">

@@ -10,6 +10,8 @@ import { describeLag, countMissingEntries, describeRole, getTransferBlocker } fr
 
 export interface MemberListProps {
   readonly status: ClusterInfo;
+  /** Whether `status` is only the last known one, on which the user must not act. */
+  readonly isStale: boolean;
   /** Nodes marked as failed in the failure simulator. */
   readonly simulatedDown: ReadonlySet<string>;
   readonly selectedRow: number;
@@ -21,6 +23,7 @@ export interface MemberListProps {
 
 export function MemberList({
   status,
+  isStale,
   simulatedDown,
   selectedRow,
   onSelect,
@@ -29,8 +32,9 @@ export function MemberList({
 }: MemberListProps) {
   const { members, commitIndex, mode } = status;
   const selectedMember = members[selectedRow];
+  const canTransferTo = (member: ClusterMember): boolean => !isStale && getTransferBlocker(status, member) === null;
   return (
-    <Card title="Members" isFlush>
+    <Card title="Members" description={isStale ? 'Last known state' : undefined} isFlush>
       <table class="table members">
         <thead>
           <tr>
@@ -99,7 +103,7 @@ export function MemberList({
                     : `${isLowOnSpace ? '⚠ ' : ''}${Math.floor((100 * disk.freeBytes) / disk.totalBytes)}%`}
                 </td>
                 <td class="actions">
-                  {getTransferBlocker(status, member) === null ? (
+                  {canTransferTo(member) ? (
                     <button
                       onClick={() => {
                         onSelect(row);
@@ -115,7 +119,7 @@ export function MemberList({
           })}
         </tbody>
       </table>
-      {isConfirming && selectedMember !== undefined && getTransferBlocker(status, selectedMember) === null ? (
+      {isConfirming && selectedMember !== undefined && canTransferTo(selectedMember) ? (
         <TransferConfirmation
           key={selectedMember.id}
           id={selectedMember.id}

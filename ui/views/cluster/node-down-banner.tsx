@@ -10,7 +10,7 @@ export function NodeDownBanner({ status }: { readonly status: ClusterInfo }) {
   useShortcuts(firstLink === undefined ? {} : { open: () => location.assign(firstLink.url) });
   return (
     <p class="notice warn" role="alert">
-      {status.id} is not responding, so this page is out of date.{' '}
+      {status.id} is not responding.{' '}
       {firstLink === undefined ? (
         'No other node is known: restart it.'
       ) : (
