@@ -4,10 +4,10 @@ import type { ComponentType } from 'preact';
 import type { ViewProps } from './router.ts';
 import { hasAgents } from './agent-detection.ts';
 import { lazy } from './shared/lazy.tsx';
+import type { PeriodRoute } from './shell/carried-period.ts';
 import { TracesRoute } from './views/traces/traces-route.tsx';
 
-export interface UiRoute {
-  readonly path: string;
+export interface UiRoute extends PeriodRoute {
   /** The document title. */
   readonly title: string;
   readonly navLabel?: string;
@@ -17,8 +17,6 @@ export interface UiRoute {
   readonly isSecondary?: boolean;
   /** Whether the top bar shows the route. Defaults to always. */
   readonly isVisible?: ReadonlySignal<boolean>;
-  /** How the route's URL holds a time range, if it has one: as a search does, or as in shared/period.ts. */
-  readonly period?: 'search' | 'statistics';
   readonly view: ComponentType<ViewProps>;
 }
 

@@ -2,11 +2,16 @@
 import { isRangeName, type RangeName, resolveNamedRange } from '../../src/common/calendar.ts';
 import { parseTimestampNs, toMs } from '../format.ts';
 import { formatUrl, type UiLocation } from '../router.ts';
-import type { UiRoute } from '../routes.ts';
 import { getServerTimeMs } from '../server-clock.ts';
 import { settings } from '../settings.ts';
 import { getPeriod, pickPeriodParameters } from '../shared/period.ts';
 import { toPeriodParameters } from '../views/explore/explore-link.ts';
+
+export interface PeriodRoute {
+  readonly path: string;
+  /** How the route's URL holds a time range, if it has one: as a search does, or as in shared/period.ts. */
+  readonly period?: 'search' | 'statistics';
+}
 
 /** In the form of the statistics views. */
 let carried: Readonly<Record<string, string>> = {};
@@ -31,7 +36,7 @@ function findRangeName(from: string | null, to: string | null): RangeName | null
 }
 
 /** Call this whenever the location changes. */
-export function rememberPeriod({ period }: Pick<UiRoute, 'period'>, { parameters }: UiLocation): void {
+export function rememberPeriod({ period }: Pick<PeriodRoute, 'period'>, { parameters }: UiLocation): void {
   if (period === undefined) return;
   const { q = '', from = null, to = null, range = '' } = parameters;
   if (isRangeName(range)) carryNamedRange(range);
@@ -40,7 +45,7 @@ export function rememberPeriod({ period }: Pick<UiRoute, 'period'>, { parameters
   else carried = name === null ? toPeriodParameters(q, from, to) : { range: name };
 }
 
-export function buildRouteLink({ path, period }: Pick<UiRoute, 'path' | 'period'>): string {
+export function buildRouteLink({ path, period }: PeriodRoute): string {
   if (period === undefined || Object.keys(carried).length === 0) return path;
   const location = { path, parameters: carried };
   if (period !== 'search') return formatUrl(location);
