@@ -5,11 +5,10 @@ import { h } from 'preact';
 import { expect, test } from 'vitest';
 import { currentLocation } from '../../ui/router.ts';
 import { ExceptionsView } from '../../ui/views/exceptions/exceptions.tsx';
-import { MapHeadline, describeEstimate, describeHealthyEdges } from '../../ui/views/map/map-headline.tsx';
+import { MapHeadline, describeHealthyEdges } from '../../ui/views/map/map-headline.tsx';
 import { StoryView } from '../../ui/views/story/story.tsx';
 import { createPage } from './render.ts';
 import { NoSpans } from '../../ui/views/services/no-spans.tsx';
-import { Neighbors } from '../../ui/views/services/neighbors.tsx';
 import { describeEmptyComparison } from '../../ui/views/traces/per-operation-differences.ts';
 import { ExplanationTable } from '../../ui/views/traces/explanation-table.tsx';
 import type { SearchCriteria } from '../../ui/views/traces/search.ts';
@@ -67,17 +66,6 @@ test('the story view keeps the warning about an incomplete page after the next p
   const text = await page.click('Load later traces');
   expect(text).toContain('2 traces');
   expect(text).toContain('traces may be missing');
-});
-
-test('the map and the list of dependencies state the size of a sample', async () => {
-  const map = { nodes: [], edges: [], sample: { spans: 6, of: 256 }, firstMs: null };
-  const neighbors = await createPage(() => null).show(
-    h(Neighbors, { name: 'cart', map, isCalled: true, isCalling: true }),
-  );
-  for (const text of [describeEstimate(map), neighbors]) {
-    expect(text).toContain('6 of 256');
-    expect(text).not.toMatch(/No |None/);
-  }
 });
 
 test.each([

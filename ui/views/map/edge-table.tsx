@@ -2,9 +2,10 @@
 import type { MapEdge } from '../../../src/common/api-types.ts';
 import '../services/rates.css';
 import { computeQuantileNs } from '../../../src/common/duration-histogram.ts';
-import { formatCount, formatDuration } from '../../format.ts';
+import { formatCount } from '../../format.ts';
 import { useRowNavigation } from '../../shared/use-row-navigation.ts';
 import { ErrorRateCell } from '../services/error-rate-link.tsx';
+import { formatQuantile } from '../services/rates.ts';
 import { getSortProps, SortHeader } from '../services/sort-header.tsx';
 import { getEdgeKey } from './service-map.ts';
 import { buildEdgeLink, EdgeLink } from './edge-counts.tsx';
@@ -67,8 +68,8 @@ export function EdgeTable({ edges, buildNodeLink }: EdgeTableProps) {
               )}
             </td>
             <ErrorRateCell failed={edge.errors} total={edge.calls} href={buildEdgeLink(edge, 'errors')} />
-            <td class="number median">{formatDuration(sortKeys.median(edge))}</td>
-            <td class="number p95">{formatDuration(sortKeys.p95(edge))}</td>
+            <td class="number median">{formatQuantile(sortKeys.median(edge))}</td>
+            <td class="number p95">{formatQuantile(sortKeys.p95(edge))}</td>
           </tr>
         ))}
       </tbody>
