@@ -198,11 +198,11 @@ function OthersRow({ spans, query }: NonNullable<ExceptionReport['others']>) {
         {query === null ? label : <a href={buildTracesLink(query)}>{label}</a>}
         <small>Types that are too long or too rare to list</small>
       </th>
-      <td class="service" />
+      <td class="service quiet">–</td>
       <td class="number count">{formatCount(spans)}</td>
-      <td class="trend" />
-      <td class="first" />
-      <td class="last" />
+      <td class="trend quiet">–</td>
+      <td class="number first quiet">–</td>
+      <td class="number last quiet">–</td>
     </tr>
   );
 }

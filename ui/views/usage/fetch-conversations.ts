@@ -5,6 +5,7 @@
  */
 import type { RankedTrace } from '../../../src/common/api-types.ts';
 import { streamJsonLines, type QueryParameters, logOnly } from '../../api.ts';
+import { getLongJson } from '../../long-query.ts';
 import { formatConversationCondition } from '../../trace/agents/story-link.ts';
 import { isTraceLine } from '../traces/search.ts';
 import { buildAgentsQuery } from './conversation-rows.ts';
@@ -39,15 +40,24 @@ const pageSize = 200;
 const maxConversationsPerQuery = 40;
 const maxPagesPerQuery = 10;
 
+const buildParameters = (q: string, cursor: string | null): QueryParameters => ({
+  q,
+  turns: 'true',
+  limit: pageSize,
+  after: cursor,
+  ...logOnly,
+});
+
 export const createSearches = (period: QueryParameters, signal: AbortSignal): ConversationSearches => ({
   inPeriod: createTraceSearch(period, signal),
-  allTime: createTraceSearch({}, signal),
+  // As a long query, a page does not end early on a busy node.
+  allTime: (q, cursor) => getLongJson<TracePage>('/api/v1/traces', buildParameters(q, cursor), { signal }),
 });
 
 const createTraceSearch =
   (period: QueryParameters, signal: AbortSignal): TraceSearch =>
   async (q, cursor, onPartial) => {
-    const parameters = { q, ...period, turns: 'true', limit: pageSize, after: cursor, ...logOnly };
+    const parameters = { ...buildParameters(q, cursor), ...period };
     const traces: RankedTrace[] = [];
     for await (const line of streamJsonLines('/api/v1/traces', parameters, signal)) {
       if (!isTraceLine(line)) return { ...(line as Omit<TracePage, 'traces'>), traces };
