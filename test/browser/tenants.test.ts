@@ -15,11 +15,12 @@ import { tearDown, withoutTimeZone } from './fixtures.ts';
 const directory = createTestDirectory('ui-tenants', afterAll);
 const traceId = deriveTraceId('order');
 const authPath = join(directory, 'auth.json');
+const contractorEntry = createTokenEntry('contractor', ['read'], { tenants: ['staging'] });
 const tokens = [
   createTokenEntry('collector', ['write'], { tenants: ['*'] }),
   createTokenEntry('legacy', ['read']),
   createTokenEntry('single', ['read'], { tenants: ['prod'] }),
-  createTokenEntry('contractor', ['read'], { tenants: ['staging'] }),
+  contractorEntry,
   createTokenEntry('team', ['read', 'admin'], { tenants: ['prod', 'staging'] }),
   createTokenEntry('ops', ['read'], { tenants: ['*'] }),
 ];
@@ -207,7 +208,7 @@ async function searchAndOpenTrace(page: Page, tenant: string): Promise<void> {
 test("shows nothing of a revoked token's tenant, neither on Back nor to the next reader", async () => {
   const page = await openAs('contractor', '/ui/');
   await searchAndOpenTrace(page, 'staging');
-  writeAuthFile(authPath, { tokens: tokens.filter(({ name }) => name !== 'contractor') });
+  writeAuthFile(authPath, { tokens: tokens.filter((entry) => entry !== contractorEntry) });
   await page.getByText('Authentication failed: unknown token').waitFor();
   expect(await dumpPageState(page)).not.toMatch(/staging|qrt_/);
   await page.goBack();
