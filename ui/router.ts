@@ -46,8 +46,8 @@ const getEntry = (): HistoryEntry => ({ owner: null, ...(history.state as Partia
 
 export const hasEntryOwner = (): boolean => getEntry().owner !== null;
 
-/** Returns what `setEntryState` stored in the current history entry, or null. The value is not validated. */
-export const getEntryState = <Value>(name: string): Value | null => (getEntry().values?.[name] ?? null) as Value | null;
+/** Returns what `setEntryState` stored in the current history entry, or null. */
+export const getEntryState = (name: string): unknown => getEntry().values?.[name] ?? null;
 
 /** Stores a position or a cursor for Back and reload. Browsers write it to disk, so it must not hold span data. */
 export function setEntryState(name: string, value: unknown): void {
