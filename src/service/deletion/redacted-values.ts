@@ -110,13 +110,13 @@ export function listFalseMatches(condition: ValueCondition): StampedSpans[] {
   if (getExactValue(condition) === null && !isExistenceTest(condition)) {
     const chanceTest = buildChanceMatchTest(condition);
     if (chanceTest !== null)
-      matches.push({ stamp: { facts: listHashFacts(condition) }, spans: withTest(condition, chanceTest) });
+      matches.push({ stamp: { facts: listHashFacts(condition) }, spans: withHashTest(condition, chanceTest) });
     if (chanceTest !== null && (isFullTextTest(condition) || condition.kind === 'status-message'))
       matches.push({ stamp: { facts: hashedFieldFacts } });
     if (keys !== null)
       matches.push({
         stamp: { facts: listCoveringRuleFacts('hashRule', keys) },
-        spans: withTest(condition, hashFormatTest),
+        spans: withHashTest(condition, hashFormatTest),
       });
   }
   // `service:""` would match every span whose service name was removed.
@@ -238,6 +238,10 @@ export function withTest(condition: ValueCondition, test: StringTest): SpanCondi
   if (condition.kind === 'text') return { kind: 'attribute', key: null, test: valueTest };
   return condition.kind === 'attribute' ? { ...condition, test: valueTest } : { ...condition, test };
 }
+
+/** Like `withTest`, for a pattern of whole hashes. In the name of a peer, a port can follow the hash. */
+const withHashTest = (condition: ValueCondition, test: PatternTest): SpanCondition =>
+  withTest(condition, condition.kind === 'peer' ? { ...test, pattern: `${test.pattern.slice(0, -1)}(?::|$)` } : test);
 
 /**
  * Returns a test for the hashes that could meet `condition` by chance, or null if none could. The test is as narrow as

@@ -123,6 +123,24 @@ const scenarios: Readonly<Record<string, Scenario>> = {
       ...Array.from({ length: 15 }, (_, index): Row => [`text:${'847113823d3d000'.slice(0, index + 1)}`, '', hashed]),
     ],
   },
+  '--redact-hash, with the hash of a host that has a port': {
+    rules: { hash: ['server.address'] },
+    // The hash is 4733a8a6ede330d0.
+    traces: {
+      host: { 'server.address': '259', 'server.port': 80 },
+      portless: { 'server.address': '259' },
+      database: { 'server.address': '259', 'server.port': 5432, 'db.system.name': 'postgresql' },
+      plain: { 'net.peer.name': '47.edge', 'net.peer.port': 80 },
+    },
+    rows: [
+      ['to_host:47*', 'plain', hashed],
+      ['to_host:/^[0-9]+[a-z.]/', 'plain', hashed],
+      ['to_host:/ede/', '', hashed],
+      ['to_host:/d0:80$/', '', hashed],
+      ['to_database:47*', '', hashed],
+      ['to_host:4733a8a6ede330d0:80', 'host', hashed],
+    ],
+  },
   '--redact-hash, after `quorate export` or `import` has resent a hashed value': {
     rules: { hash: ['user.id'] },
     traces: {
