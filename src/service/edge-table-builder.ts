@@ -30,6 +30,8 @@ import type { ReadViewFactory } from './views/read-views.ts';
 /** Bounds how long a build can delay retention. */
 const buildTimeoutMs = 60_000;
 const retryDelayMs = 10_000;
+/** After a slow attempt, the delay is this many times its duration, so that other tables get their turn. */
+const retryDelayFactor = 10;
 /** While writes compete for the CPUs, the job rests as long as it has worked, up to this time. */
 const maxRestMs = 2_000;
 /** A window waits for its packs only if they are due within this time. */
@@ -170,7 +172,8 @@ export class EdgeTableBuilder {
           this.job.reportFailure(toError(error), { first, last });
       });
       // This has no effect if the table has been stored.
-      this.#retryTimesMs.set(toKey(table), clock.monotonicMs() + retryDelayMs);
+      const delayMs = Math.max(retryDelayMs, retryDelayFactor * (clock.monotonicMs() - startMs));
+      this.#retryTimesMs.set(toKey(table), clock.monotonicMs() + delayMs);
       if (this.job.isStopped) return;
       const isContended = log.last.index > lastIndex && platform.isCpuContended?.() === true;
       await this.#sleeper.sleep(isContended ? Math.min(maxRestMs, clock.monotonicMs() - startMs) : 0);

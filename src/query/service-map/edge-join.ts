@@ -113,7 +113,10 @@ class EntryJoin {
     const { generation } = compute;
     const blocks = await this.#scan.findCandidates(window, (index) => index >= first && index <= last);
     const spans = await this.#readSpans(blocks, { offset, traces: 'all', maxSpans: Infinity });
-    const earlier = await this.#findEarlierEntries(await executor.run(listTraces(spans)));
+    const { rooted = [], rootless = [] } = Object.groupBy(await executor.run(listTraces(spans)), ({ fromMs }) =>
+      fromMs > 0 ? 'rooted' : 'rootless',
+    );
+    const earlier = [...(await this.#findEarlierEntries(rooted)), ...(await this.#findEarlierEntries(rootless))];
     const positions = await executor.run(this.#listPositions(earlier));
     const earlierSpans = await this.#readEarlierSpans(positions, earlier);
     const isTruncated = earlierSpans.some((batch) => batch.isTruncated);
@@ -175,12 +178,14 @@ class EntryJoin {
    * Searching a window costs about as much as joining a thousand spans, so a large index is not searched completely
    * for every trace. If a trace's root is in the range, its earlier spans descend from it, and so start after it, apart
    * from clock skew. It is looked up in the newest windows, and in those with such spans. Any other trace is looked up
-   * in all windows.
+   * in all windows. Either search ends after `mapLookupsMax` lookups. Otherwise, the cost of a join would grow with the
+   * index until the node could not keep up, because every range has traces whose root is in another.
    */
   async #findEarlierEntries(traces: readonly SearchedTrace[]): Promise<EarlierEntries[]> {
     const fingerprints = traces.map(({ fingerprint }) => fingerprint);
     const found = new Map<number, EarlierEntries>();
     let windowCount = 0;
+    let lookupCount = 0;
     for (const source of this.#sources.toReversed()) {
       const end = source === this.#range.source ? this.#range.first : Infinity;
       const searches: TraceSearch[] = [];
@@ -189,6 +194,7 @@ class EntryJoin {
         const isRecent = (windowCount += 1) <= limits.mapRecentWindows;
         const lastStartMs = isRecent ? Infinity : Math.max(...listStartRanges(times).map(({ max }) => max));
         const traceCount = countTracesFrom(traces, lastStartMs);
+        if (!isRecent && (lookupCount += traceCount) > limits.mapLookupsMax) break;
         if (traceCount > 0) searches.push({ first, last: asIndex(Math.min(last, end - 1)), traceCount });
       }
       await lookUpTraces(source.log, fingerprints, searches.toReversed(), (trace, entries) => {

@@ -1,6 +1,7 @@
 /** The life cycle of the service map's edge tables, and the limits of their join. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { hourMs, nsPerHour, nsPerMinute } from '../../../src/common/units.ts';
+import type { EdgeTableInput } from '../../../src/query/service-map/edge-table-tasks.ts';
 import { allTime } from '../../../src/query/time/time-range.ts';
 import { EdgeTableStore } from '../../../src/store/index/edge-table-store.ts';
 import { edgeTableInfoKey, edgeTableKey } from '../../../src/store/index/index-records.ts';
@@ -197,6 +198,54 @@ test.each([
   await calls.waitForTables();
   await calls.check();
   await calls.check(calls.node, defaultAccess, { fromNs: 0n, toNs: nowNs - nsPerHour });
+});
+
+test.each([
+  ['without a root', 4, [0, 1], true],
+  ['without a root', 3, [0, 1], false],
+  ['whose root is old', 4, [1, 0], true],
+  ['whose root is old', 3, [1, 0], false],
+] as const)('the search for a trace %s is bounded by %i lookups', async (_, limit, order, isFound) => {
+  overrideLimits({ mapRecentWindows: 1, mapLookupsMax: limit });
+  const calls = await CallCluster.launch([settings]);
+  const spans = createCall(99);
+  await calls.sendWindow([spans[order[0]]]);
+  await sendCalls(calls, 1, 2);
+  await calls.sendWindow([spans[order[1]]]);
+  await calls.waitForTables();
+  const { rows } = await calls.read();
+  expect(rows.find(({ labels }) => labels.origin === 'call')?.count).toBe(isFound ? 3 : 2);
+});
+
+test('traces without a root do not use up the lookups of a late root', async () => {
+  overrideLimits({ mapRecentWindows: 1, mapLookupsMax: 4 });
+  const calls = await CallCluster.launch([settings]);
+  const [client, server] = createCall(99);
+  await calls.sendWindow([server]);
+  await sendCalls(calls, 1, 2);
+  await calls.sendWindow([client, ...[10, 11, 12].map((trace) => createCall(trace)[1])]);
+  await calls.waitForTables();
+  await calls.check();
+});
+
+test('tables whose builds keep failing slowly do not starve the others', async () => {
+  const calls = await CallCluster.launch([settings]);
+  const resumeBuilds = suspendBuilds();
+  await sendCalls(calls, 1, 2);
+  const { node, cluster } = calls;
+  const { context, group } = cluster.getRaftNode(node);
+  const { compute, clock } = context.platform;
+  const run = compute.run.bind(compute);
+  vi.spyOn(compute, 'run').mockImplementation(async (task, input, options) => {
+    if (task.name !== 'edge-table' || (input as EdgeTableInput).last < (group?.index.applied ?? 0) - 1)
+      return run(task, input, options);
+    await new Promise<void>((resolve) => clock.after(15_000, resolve));
+    throw new Error('the join timed out');
+  });
+  resumeBuilds();
+  await cluster.runFor(60_000);
+  const { pendingCount, job } = node.runningStore.edgeTables;
+  expect([pendingCount, job.status.failureCount]).toEqual([2, 2]);
 });
 
 test.each([
