@@ -57,7 +57,7 @@ test('serves every view through `kubectl proxy`', async () => {
   expect(page.url()).toContain(`${proxy.url}/ui/trace/`);
   const traceId = new URL(page.url()).pathname.replace(/.*\//, '');
 
-  for (const view of ['Services', 'Map', 'Tail', 'Cluster', 'Traces']) {
+  for (const view of ['Services', 'Map', 'Tail', 'Records', 'Cluster', 'Traces']) {
     await page.getByRole('link', { name: view, exact: true }).click();
     await page.locator('h1').first().waitFor();
     const links = await page.evaluate<string[]>(
