@@ -35,6 +35,8 @@ export class TestBrowser {
         this.pageErrors.push(message.text());
     });
     await page.goto(url);
+    // The application renders, and starts to handle keys, only once it knows who is signed in.
+    await page.locator('body > noscript:only-child').waitFor({ state: 'detached' });
     return page;
   }
 
