@@ -63,3 +63,33 @@ test.each(['oldest', 'longest'])('order=%s reports that the time range has expir
   setup.cells.a.fault = ({ url }) => (url?.startsWith('/api/v1/traces?') === true ? { status: 200, body } : null);
   expect(await search()).toHaveProperty('expired', true);
 });
+
+test('a gateway pages the longest and the oldest traces', async () => {
+  const setup = await ProxiedCells.start({ a: null });
+  onTestFinished(() => setup.stop());
+  const gateway = await setup.startGateway({ a: 'write' });
+  const startMs = Date.now() - 60_000;
+  // Later traces are shorter, so both orders are the same. Each pair of traces is a tie.
+  const spans = Array.from({ length: 12 }, (_, index) => ({
+    traceId: String(index + 1).padStart(32, '0'),
+    spanId: '1'.repeat(16),
+    startTimeUnixNano: `${startMs + (index >> 1)}000000`,
+    endTimeUnixNano: `${startMs + (index >> 1) + 2 ** (8 - (index >> 1))}000000`,
+  }));
+  await fetch(`${gateway.url}/v1/traces`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ resourceSpans: [{ scopeSpans: [{ spans }] }] }),
+  });
+  for (const order of ['longest', 'oldest']) {
+    const pages: { traces: { traceId: string }[]; next: string | null }[] = [];
+    while (pages.length < 4) {
+      const after = pages.at(-1)?.next;
+      pages.push(await getJson(`${gateway.url}/api/v1/traces`, { order, limit: '3', ...(after && { after }) }));
+    }
+    expect(pages.flatMap(({ traces }) => traces.map(({ traceId }) => traceId))).toEqual(
+      spans.map(({ traceId }) => traceId),
+    );
+    expect(pages.at(-1)?.next).toBeNull();
+  }
+});
