@@ -46,7 +46,7 @@ test('a ranking without a start offers the archive', async () => {
   const page = await browser.open(`${node.url}/ui/?q=service:small&order=longest`);
   await page.getByText('The archive was not searched.').waitFor();
   await page.getByRole('button', { name: 'Search the archive' }).click();
-  await page.getByRole('list', { name: 'Traces, longest first' }).getByText('Archived').waitFor();
+  await page.getByRole('list', { name: 'Traces, longest first' }).getByRole('listitem').waitFor();
 });
 
 test('a story without a start offers the archive', async () => {

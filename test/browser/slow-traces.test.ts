@@ -119,7 +119,7 @@ test('restores the rows and the position on Back, on reload, from a link and fro
   await page.getByRole('button', { name: 'Refresh' }).click();
   await page.getByRole('listitem').filter({ hasText: 'Refund' }).waitFor();
   const range = { from: `${Date.now() - 600_000}000000`, to: `${Date.now()}000000` };
-  await page.goto(`${node.url}/ui/?q=operation:Pay&over=134217728&order=longest&${new URLSearchParams(range)}`);
+  await page.goto(`${node.url}/ui/?q=operation:Pay&over=134217728&order=longest&from=${range.from}&to=${range.to}`);
   await page.getByText('Saved', { exact: true }).click();
   await page.getByLabel('Name').fill('Slow pay');
   await page.keyboard.press('Enter');

@@ -243,6 +243,7 @@ test('finds the attribute that contains a bare word, and suggests operations wit
     await page.keyboard.type(typed);
     for (const key of keys) await page.keyboard.press(key);
   };
+  await page.getByRole('heading', { name: /^85 traces/ }).waitFor();
   await search('amex', 'Enter');
   await page.getByRole('heading', { name: /^5 traces/ }).waitFor();
   // Part of a value matches nothing, but leads to the whole value.

@@ -19,6 +19,8 @@ export interface RowProps {
   readonly isMarked: boolean;
   /** The attributes to show as columns. */
   readonly columns?: readonly string[];
+  /** Called before the row's link is followed. The ID of a trace's row is that of the trace. */
+  readonly onOpen?: (rowId: string) => void;
 }
 
 export interface TraceRowProps extends RowProps {
@@ -121,14 +123,14 @@ export function ServiceLegend({ traces }: { readonly traces: readonly TraceOverv
   );
 }
 
-export function TraceRow({ trace, getBarWidth, isCurrent, isMarked, latencyRank, columns }: TraceRowProps) {
+export function TraceRow({ trace, getBarWidth, isCurrent, isMarked, latencyRank, columns, onOpen }: TraceRowProps) {
   const { traceId, startNs, durationNs, root, spans: spanCount, errors: errorCount, services } = trace;
   const { zone } = settings.value;
   const totalNs = Math.max(1, Number(durationNs));
   const label = getTraceLabel(trace);
   return (
     <li class={isMarked ? 'marked' : ''} aria-current={isCurrent || undefined}>
-      <a href={`/ui/trace/${traceId}`}>
+      <a href={`/ui/trace/${traceId}`} onClick={() => onOpen?.(traceId)}>
         <StartTime startNs={startNs} zone={zone} />
         {label === null ? (
           <span class="origin quiet truncate">{spanCount === 0 ? 'Log records only' : 'No root span'}</span>

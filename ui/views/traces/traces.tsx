@@ -163,7 +163,7 @@ export function TracesView() {
   };
   useRowShortcuts(selectedRow, select, {
     open: () => {
-      saveNow(selectedRow);
+      saveNow(rowIds[selectedRow]);
       if (currentRow !== undefined) navigate(buildRowLink(currentRow));
     },
     mark: () => {
@@ -248,9 +248,6 @@ export function TracesView() {
           <ol
             ref={listRef}
             class="found"
-            onClick={({ currentTarget, target }) =>
-              saveNow([...currentTarget.children].findIndex((row) => row.contains(target as Node)))
-            }
             style={getColumnStyle(columns)}
             aria-label={`${isSpanList ? 'Spans' : 'Traces'}, ${orderLabels[order]}`}
           >
@@ -261,6 +258,7 @@ export function TracesView() {
                 isCurrent: row === selectedRow,
                 isMarked: markedTraceIds.value.includes(traceId),
                 columns,
+                onOpen: saveNow,
               };
               return listedSpan === null ? (
                 <TraceRow key={traceId} trace={trace} latencyRank={latencyRanks.get(traceId)} {...rowProps} />
@@ -331,12 +329,13 @@ function SpanRow({
   isCurrent,
   isMarked,
   columns,
+  onOpen,
 }: RowProps & { readonly listedSpan: ListedSpan }) {
   const { service, name, startNs, durationNs, failed: hasFailed } = listedSpan.span;
   const spanDurationNs = Number(durationNs);
   return (
     <li class={isMarked ? 'marked' : ''} aria-current={isCurrent || undefined}>
-      <a href={buildSpanLink(listedSpan)}>
+      <a href={buildSpanLink(listedSpan)} onClick={() => onOpen?.(getRowId({ trace: listedSpan.trace, listedSpan }))}>
         <StartTime startNs={startNs} zone={settings.value.zone} />
         <ServiceCell service={service} />{' '}
         <span class="what truncate">

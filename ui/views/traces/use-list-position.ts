@@ -1,5 +1,5 @@
 /** Hooks that keep the selection and the scroll offset of the trace list in the URL (see list-position.ts). */
-import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useCallback, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { currentLocation, formatUrl, replaceParameters } from '../../router.ts';
 import { formatListPosition, lastListUrl, type ListPosition, parseListPosition } from './list-position.ts';
 import { pageSize, type SearchCriteria, type SearchState } from './search.ts';
@@ -54,10 +54,7 @@ export function useListSelection({ visit, search, rowIds, hasChart }: SelectionO
   const findRow = (id: string | null): number => Math.max(0, rowIds.indexOf(id ?? ''));
   const isLoaded = search?.isLoading === false && (visit.start === null || visit.start.atMs === search.atMs);
   const timer = useRef<ReturnType<typeof setTimeout> | undefined>(undefined);
-  const cancelSave = (): void => {
-    clearTimeout(timer.current);
-    timer.current = undefined;
-  };
+  const cancelSave = (): void => clearTimeout(timer.current);
   const measureRow = (id: string | null) => {
     const box = listRef.current?.children[findRow(id)]?.getBoundingClientRect();
     const page = pageRef.current;
@@ -72,12 +69,13 @@ export function useListSelection({ visit, search, rowIds, hasChart }: SelectionO
     const hasMoved = visit.start !== null || id !== null || row.scrolledPx > 0 || traceCount > pageSize;
     visit.writePosition(hasMoved ? { atMs: search.atMs, traceCount, rowId: id, scrolledRows } : null);
   };
-  // While the rows are loading, the scroll offset is not yet the user's.
-  const saveIfLoaded = useRef(cancelSave);
-  saveIfLoaded.current = isLoaded ? save : cancelSave;
+  const latest = useRef({ save, isLoaded });
+  latest.current = { save, isLoaded };
+  const saveNow = useCallback((id?: string): void => latest.current.save(id), []);
   const saveSoon = (): void => {
     cancelSave();
-    timer.current = setTimeout(() => saveIfLoaded.current(), saveDelayMs);
+    // While the rows are loading, the scroll offset is not yet the user's.
+    timer.current = setTimeout(() => latest.current.isLoaded && saveNow(), saveDelayMs);
   };
   useLayoutEffect(() => cancelSave, [visit]);
   const isRestored = useRef<ListVisit | null>(null);
@@ -95,8 +93,8 @@ export function useListSelection({ visit, search, rowIds, hasChart }: SelectionO
     listRef,
     selectedRow: findRow(rowId),
     saveSoon,
-    /** Call this before leaving the list, with the row that is being opened. */
-    saveNow: (row?: number): void => save(row === undefined ? rowId : rowIds[row]),
+    /** Call this before leaving the list, with the ID of the row that is being opened. It is stable between renders. */
+    saveNow,
     select: (row: number): void => {
       const clampedRow = Math.min(Math.max(row, 0), rowIds.length - 1);
       setSelection({ visit, rowId: rowIds[clampedRow] ?? null });
