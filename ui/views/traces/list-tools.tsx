@@ -121,7 +121,7 @@ function ColumnsMenu({ columns }: { readonly columns: readonly string[] }) {
 const openSearch = (search: SavedSearch): void => navigate(buildSearchLink(search));
 
 /** Returns the view as a search to save, or null if it is the default one. It applies to whichever tenant is selected. */
-export function toSavedSearch(location: UiLocation): SavedSearch | null {
+function toSavedSearch(location: UiLocation): SavedSearch | null {
   // A position would keep a search without an end from finding newer traces.
   const position = 'to' in location.parameters ? {} : formatListPosition(null);
   const { parameters } = withParameters(location, { tenant: null, consistency: null, ...position });
