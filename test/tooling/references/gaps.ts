@@ -137,7 +137,7 @@ A count that may include [resent spans](integrations.md#duplicate-exports) lacks
 | Field or header | In | Meaning |
 | --- | --- | --- |
 | \`counted\` | [Statistics](http.md#statistics) | \`"all"\` if the counts are exact. \`{"atLeast", "atMost"}\` if only bounds are known, for example because of resent spans. |
-| \`more\` | Statistics | A list has more items than the response contains. |
+| \`more\` | Statistics | A list has more items than the response contains. On the service map, it can also mean that a trace is too large to be joined as a whole, so that some of its calls are missing or miscounted. |
 | \`summarisedFrom\` (in ms), \`searchedTo\` (in ns) | Statistics | The time from which the results are complete, or \`null\` if they are complete for the whole time range. |
 | \`isApproximate\` | Each measure of an aggregation | The value is [estimated](explore.md#measures) or [uncertain](explore.md#uncertain-values), or may include resent spans. |
 | \`Quorate-Repeated\` | The metrics of the [Tempo](grafana.md) and [Jaeger](integrations.md#jaeger) APIs | The number of spans that may have been counted twice. |
