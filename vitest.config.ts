@@ -94,8 +94,7 @@ export default defineConfig({
         test: {
           name: 'browser',
           include: ['test/browser/**/*.test.ts'],
-          testTimeout: 120_000,
-          hookTimeout: 120_000,
+          ...timeouts,
           // As long as Playwright waits (test/support/browser.ts).
           expect: { poll: { timeout: 30_000 } },
           maxWorkers: 1,
