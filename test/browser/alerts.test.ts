@@ -1,7 +1,7 @@
 /** Tests the Alerts page and the drafting of rules, on a node with one payment that has no ledger span. */
 import { appendFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { limits } from '../../src/common/limits.ts';
 import { minuteMs } from '../../src/common/units.ts';
 import { TestNode } from '../api/test-node.ts';
@@ -95,6 +95,10 @@ test('copies a rule by service that can be appended to the file, and reports a f
   await dialog.getByRole('button', { name: 'Copy YAML' }).click();
   await dialog.getByText('Copied').waitFor();
   const yaml = await page.evaluate<string>('navigator.clipboard.readText()');
+  onTestFinished(async () => {
+    writeFileSync(alertRules, paymentRules);
+    await expect.poll(() => listRules(node.url)).toHaveLength(1);
+  });
   appendFileSync(alertRules, `${yaml}    annotations: { summary: '{{ $labels.service }} had {{ $value }}' }\n`);
 
   await page.goto(`${node.url}/ui/alerts`);

@@ -20,19 +20,31 @@ const fetchAsAdmin = (path: string, body?: object): Promise<Response> =>
     ...(body === undefined ? {} : { method: 'POST', body: JSON.stringify(body) }),
   });
 
+/** Stores a trace of two spans. A test that deletes a trace stores its own. */
+async function sendTrace(id: string): Promise<void> {
+  const times = { startTimeUnixNano: '1700000000000000000', endTimeUnixNano: '1700000000000000001' };
+  const spans = ['1', '2'].map((n) => ({ traceId: id, spanId: n.padStart(16, '0'), name: 'GET /cart', ...times }));
+  expect((await fetchAsAdmin('/v1/traces', { resourceSpans: [{ scopeSpans: [{ spans }] }] })).status).toBe(200);
+}
+
 beforeAll(async () => {
   const tokens = [createTokenEntry('ada', ['admin', 'read', 'write']), createTokenEntry('bob', ['read'])];
   browser = await TestBrowser.start();
   node = await TestNode.start({ auth: writeAuthFile(join(directory, 'auth.json'), { tokens }) });
-  const times = { startTimeUnixNano: '1700000000000000000', endTimeUnixNano: '1700000000000000001' };
-  const spans = ['1', '2'].map((id) => ({ traceId, spanId: id.padStart(16, '0'), name: 'GET /cart', ...times }));
-  expect((await fetchAsAdmin('/v1/traces', { resourceSpans: [{ scopeSpans: [{ spans }] }] })).status).toBe(200);
-}, 120_000);
+  await sendTrace(traceId);
+});
 afterAll(() => tearDown(browser, node));
 
-/** Opens the trace and its menu. `prepare` runs before the token is entered. */
-async function openAs(client: string, width: number, prepare?: (page: Page) => Promise<unknown>) {
-  const page = await browser.open(`${node.url}/ui/trace/${traceId}`, 'light', { width, height: 740 });
+interface PageOptions {
+  readonly id?: string;
+  readonly width?: number;
+  /** Runs before the token is entered. */
+  readonly prepare?: (page: Page) => Promise<unknown>;
+}
+
+/** Opens a trace and its menu. */
+async function openAs(client: string, { id = traceId, width = 1_280, prepare }: PageOptions = {}) {
+  const page = await browser.open(`${node.url}/ui/trace/${id}`, 'light', { width, height: 740 });
   await prepare?.(page);
   await page.getByLabel('Token').fill(deriveTestToken(client));
   await page.getByRole('button', { name: 'Use token' }).click();
@@ -43,7 +55,7 @@ async function openAs(client: string, width: number, prepare?: (page: Page) => P
 }
 
 test('hides the delete button and the Records page from a read-only user', async () => {
-  const page = await openAs('bob', 1_280);
+  const page = await openAs('bob');
   await page.waitForLoadState('networkidle');
   expect(await page.getByRole('button', { name: 'Delete trace…' }).count()).toBe(0);
   await page.keyboard.press('9');
@@ -53,17 +65,17 @@ test('hides the delete button and the Records page from a read-only user', async
 });
 
 test('offers deletion although the first permission check fails', async () => {
-  const page = await openAs('ada', 1_280, (newPage) =>
-    newPage.route('**/api/v1/deletions/allowed', (route) => route.abort(), { times: 1 }),
-  );
+  const page = await openAs('ada', {
+    prepare: (newPage) => newPage.route('**/api/v1/deletions/allowed', (route) => route.abort(), { times: 1 }),
+  });
   await page.getByRole('button', { name: 'Delete trace…' }).waitFor();
   await page.close();
 });
 
 test('shows the trace ID, and copies it', async () => {
-  const page = await openAs('bob', 1_280, (newPage) =>
-    newPage.context().grantPermissions(['clipboard-read', 'clipboard-write']),
-  );
+  const page = await openAs('bob', {
+    prepare: (newPage) => newPage.context().grantPermissions(['clipboard-read', 'clipboard-write']),
+  });
   await page.getByRole('main').getByText(traceId).waitFor();
   await page.getByRole('button', { name: 'Copy trace ID' }).click();
   await expect.poll(() => page.evaluate('navigator.clipboard.readText()')).toBe(traceId);
@@ -71,7 +83,7 @@ test('shows the trace ID, and copies it', async () => {
 });
 
 test('keeps the dialog open and shows the reason when a deletion is incomplete', async () => {
-  const page = await openAs('ada', 1_280);
+  const page = await openAs('ada');
   const gaps = [createGap('archive-stopped', [], 'The archive was stopped.')];
   await page.route('**/api/v1/deletions', (route) => route.fulfill({ json: { complete: false, gaps } }));
   await page.getByRole('button', { name: 'Delete trace…' }).click();
@@ -83,7 +95,9 @@ test('keeps the dialog open and shows the reason when a deletion is incomplete',
 });
 
 test('deletes a trace with a ticket once the user confirms the span count', async () => {
-  const page = await openAs('ada', 360);
+  const id = 'c'.repeat(32);
+  await sendTrace(id);
+  const page = await openAs('ada', { id, width: 360 });
   await page.getByRole('button', { name: 'Delete trace…' }).click();
   const dialog = page.getByRole('dialog', { name: 'Delete trace' });
   await dialog.getByText('This deletes all 2 spans of this trace').waitFor();
@@ -95,17 +109,15 @@ test('deletes a trace with a ticket once the user confirms the span count', asyn
   expect(await button.isDisabled()).toBe(true);
   await dialog.getByLabel('Type 2 to confirm').fill('2');
   await button.click();
-  await page.getByRole('button', { name: 'Deletion 1', expanded: true }).waitFor();
+  const deletion = await page.getByRole('button', { name: /^Deletion \d+$/, expanded: true }).textContent();
   await page.getByText('1 trace with 2 spans, deleted by ada').waitFor();
-  const response = await fetchAsAdmin('/api/v1/deletions/1');
+  const response = await fetchAsAdmin(`/api/v1/deletions/${deletion}`);
   expect(await response.json()).toMatchObject({ traces: 1, spans: 2, ticket: 'DSR-812', by: 'ada' });
   await page.close();
 });
 
 test('removes a deleted trace from the list that it was opened from', async () => {
-  const times = { startTimeUnixNano: '1700000000000000000', endTimeUnixNano: '1700000000000000001' };
-  const spans = ['a', 'b'].map((id) => ({ traceId: id.repeat(32), spanId: id.repeat(16), name: id, ...times }));
-  await fetchAsAdmin('/v1/traces', { resourceSpans: [{ scopeSpans: [{ spans }] }] });
+  for (const id of ['a', 'b']) await sendTrace(id.repeat(32));
   const page = await browser.open(`${node.url}/ui/`, 'light', { width: 1_280, height: 740 });
   const getRow = (id: string) => page.locator(`.found a[href*="${id.repeat(32)}"]`);
   await page.getByLabel('Token').fill(deriveTestToken('ada'));
@@ -114,7 +126,7 @@ test('removes a deleted trace from the list that it was opened from', async () =
   await page.getByText('Actions', { exact: true }).click();
   await page.getByRole('button', { name: 'Delete trace…' }).click();
   const dialog = page.getByRole('dialog', { name: 'Delete trace' });
-  await dialog.getByLabel('Type 1 to confirm').fill('1');
+  await dialog.getByLabel('Type 2 to confirm').fill('2');
   await dialog.getByRole('button', { name: 'Delete' }).click();
   await page.getByRole('region', { name: 'Deletions' }).waitFor();
   await page.getByRole('navigation').getByRole('link', { name: 'Traces' }).click();

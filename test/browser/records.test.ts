@@ -1,5 +1,5 @@
-/** Tests the Records page against one cluster with an archive and proofs, directly and through a gateway with cells. */
-import { writeFileSync } from 'node:fs';
+/** Tests the Records page against clusters with an archive and proofs, directly and through a gateway with cells. */
+import { mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
@@ -14,40 +14,39 @@ import { deriveTraceId, getJson, sendSpans, toNs } from '../support/json-spans.t
 import { eventually } from '../support/quorate-client.ts';
 
 const directory = createTestDirectory('records', afterAll);
-let cluster: TestCluster;
 let browser: TestBrowser;
-/** The leader, which stays up. */
-let url: string;
-let followerId: string;
 
 beforeAll(async () => {
-  const settings = {
-    QUORATE_ARCHIVE: join(directory, 'archive'),
-    QUORATE_ARCHIVE_EVERY: '1s',
-    QUORATE_ARCHIVE_PROOFS: 'true',
-  };
-  [cluster, browser] = await Promise.all([TestCluster.start({ settings }), TestBrowser.start()]);
-  const leader = await cluster.leader();
-  url = cluster.client(leader.id).url;
-  followerId = cluster.clientsExcept(leader.id)[0]?.id ?? '';
-}, 120_000);
+  browser = await TestBrowser.start();
+});
 afterAll(async () => {
   await browser.close();
-  await cluster.stop();
   expect(browser.pageErrors).toEqual([]);
 });
 
+/** Each test has its own cluster, because the page lists all deletions and holds. `url` is that of the leader. */
+async function startCluster(nodes: 1 | 3): Promise<{ readonly cluster: TestCluster; readonly url: string }> {
+  const settings = {
+    QUORATE_ARCHIVE: mkdtempSync(join(directory, 'archive-')),
+    QUORATE_ARCHIVE_EVERY: '1s',
+    QUORATE_ARCHIVE_PROOFS: 'true',
+  };
+  const cluster = await TestCluster.start({ nodes, settings });
+  onTestFinished(() => cluster.stop());
+  return { cluster, url: cluster.client((await cluster.leader()).id).url };
+}
+
 /** Stores traces of two spans, of which one names the user. */
-async function sendTraces(user: string, traces: readonly string[], target = url): Promise<void> {
+async function sendTraces(url: string, user: string, traces: readonly string[]): Promise<void> {
   const times = { startNs: toNs(Date.now() - 60_000), endNs: toNs(Date.now() - 59_000) };
   const spans = traces.flatMap((trace) => [
     { ...times, trace, id: 'checkout', values: { 'user.id': user } },
     { ...times, trace, id: 'charge', parent: 'checkout' },
   ]);
-  await sendSpans(target, spans);
+  await sendSpans(url, spans);
 }
 
-async function listStored(traces: readonly string[]): Promise<string[]> {
+async function listStored(url: string, traces: readonly string[]): Promise<string[]> {
   const responses = await Promise.all(traces.map((trace) => fetch(`${url}/api/v1/traces/${deriveTraceId(trace)}`)));
   return traces.filter((_, index) => responses[index]?.ok);
 }
@@ -76,8 +75,10 @@ async function expectUsableOnPhone(page: Page): Promise<void> {
 }
 
 test('deletes exactly the previewed traces, and reports the purge as pending until a stopped node returns', async () => {
-  await sendTraces('ada-4711', ['a1', 'a2', 'a3']);
-  await sendTraces('bob', ['b1']);
+  const { cluster, url } = await startCluster(3);
+  const followerId = cluster.clients.find((client) => client.url !== url)?.id ?? '';
+  await sendTraces(url, 'ada-4711', ['a1', 'a2', 'a3']);
+  await sendTraces(url, 'bob', ['b1']);
   const page = await browser.open(`${url}/ui/`);
   await page.getByRole('combobox', { name: /^Search traces/ }).fill('user.id=ada-4711');
   await page.keyboard.press('Enter');
@@ -98,10 +99,10 @@ test('deletes exactly the previewed traces, and reports the purge as pending unt
   await page.getByLabel('Type 3 to confirm').fill('6');
   expect(await page.getByRole('button', { name: 'Delete 3 traces' }).isDisabled()).toBe(true);
   await expectUsableOnPhone(page);
-  await sendTraces('ada-4711', ['late']);
+  await sendTraces(url, 'ada-4711', ['late']);
   await cluster.node(followerId).kill('SIGKILL');
   await confirm(page, 3, 'DSR-1');
-  expect(await listStored(['a1', 'a2', 'a3', 'b1', 'late'])).toEqual(['b1', 'late']);
+  expect(await listStored(url, ['a1', 'a2', 'a3', 'b1', 'late'])).toEqual(['b1', 'late']);
 
   const row = getRow(page, 'Deletions', 'DSR-1');
   await row.filter({ hasText: new RegExp(`Still on disk: ${followerId}(?:, archive)?$`) }).waitFor();
@@ -118,11 +119,12 @@ test('deletes exactly the previewed traces, and reports the purge as pending unt
   expect(nodes.map(({ state }) => state)).toEqual(['clean', 'clean', 'clean']);
   expect(archive).toMatchObject({ left: 0, sinceMs: expect.any(Number) });
   await page.close();
-}, 240_000);
+});
 
 test('places a hold, marks the trace, downloads its proof, deletes around it, and releases it', async () => {
-  await sendTraces('cy', ['held', 'c2']);
-  await sendTraces('di', ['d1']);
+  const { url } = await startCluster(1);
+  await sendTraces(url, 'cy', ['held', 'c2']);
+  await sendTraces(url, 'di', ['d1']);
   const traceId = deriveTraceId('held');
   const page = await browser.open(`${url}/ui/records`, 'light');
   await page.getByRole('button', { name: 'Place hold…' }).click();
@@ -163,16 +165,17 @@ test('places a hold, marks the trace, downloads its proof, deletes around it, an
   await expectUsableOnPhone(page);
   await page.getByRole('button', { name: 'Exclude held traces' }).click();
   await confirm(page, 2, 'DSR-2');
-  expect(await listStored(['held', 'c2', 'd1'])).toEqual(['held']);
+  expect(await listStored(url, ['held', 'c2', 'd1'])).toEqual(['held']);
 
   await row.getByRole('button', { name: 'Release…' }).click();
   await page.getByRole('button', { name: 'Release hold' }).click();
   await page.getByText('No legal holds').waitFor();
   expect(await getJson(`${url}/api/v1/cluster/holds`)).toEqual({ holds: [] });
   await page.close();
-}, 240_000);
+});
 
 test('deletes in all cells through a gateway, and reports an incomplete deletion and list if a cell is gone', async () => {
+  const { url } = await startCluster(1);
   const node = await TestNode.start();
   onTestFinished(() => node.stop());
   const formerNode = await TestNode.start();
@@ -186,8 +189,8 @@ test('deletes in all cells through a gateway, and reports an incomplete deletion
   writeFileSync(join(directory, 'cells.json'), JSON.stringify({ cells }));
   const gateway = await TestGateway.start({ cells: join(directory, 'cells.json') });
   onTestFinished(() => gateway.stop());
-  await sendTraces('eve', ['e1']);
-  await sendTraces('eve', ['e2'], node.url);
+  await sendTraces(url, 'eve', ['e1']);
+  await sendTraces(node.url, 'eve', ['e2']);
   const page = await browser.open(`${gateway.url}/ui/records`);
   await preview(page, 'user.id=eve');
   await page.getByText('2 spans in 2 traces match.').waitFor();
@@ -200,4 +203,4 @@ test('deletes in all cells through a gateway, and reports an incomplete deletion
   expect(await page.getByText('Purged', { exact: true }).count()).toBe(0);
   expect(await page.getByText('No legal holds').count()).toBe(0);
   await page.close();
-}, 240_000);
+});
