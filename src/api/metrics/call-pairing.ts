@@ -50,7 +50,7 @@ interface Descendant {
   readonly depth: number;
 }
 
-/** The size of one generation of spans, and the maximum number of pending calls. */
+/** The size of one generation of spans, and the maximum number of pending calls of each kind. */
 const maxTrackedSpans = 100_000;
 /** How long a call waits for the callee's span. */
 const pairingTimeoutMs = 30_000;
@@ -61,8 +61,8 @@ export class CallPairing {
   readonly #spans: GenerationalMap<TrackedSpan>;
   /** By the key of the ancestor that has not arrived. */
   readonly #descendants: GenerationalMap<Descendant[]>;
-  /** Calls to peers, oldest first. */
-  readonly #pendingCalls: TrackedSpan[] = [];
+  /** Calls to peers, oldest first. Databases rarely answer, so their many calls must not crowd out the others. */
+  readonly #pendingCalls: Record<'database' | 'other', TrackedSpan[]> = { database: [], other: [] };
   #knownPeers = new KnownPeers();
   /** By tenant and queue. Null if several services send to it. */
   readonly #producers = new Map<string, string | null>();
@@ -95,9 +95,7 @@ export class CallPairing {
     if (parentKey === null && span.part === 'receiver') this.#reportDelivery(span);
     if (parentKey !== null && (otherSide === null || !span.isCallee)) this.#linkTo(parentKey, { tracked, depth: 1 });
     if (!span.isClient || peer === null || span.part === 'receiver' || tracked.state !== 'open') return;
-    // Databases rarely answer, and their many calls would crowd out the others.
-    if (peer.kind === 'database' && this.#knownPeers.findCallee(span) === null) this.#reportUnanswered(tracked);
-    else this.#pendingCalls.push(tracked);
+    this.#pendingCalls[peer.kind === 'database' ? 'database' : 'other'].push(tracked);
   }
 
   #linkTo(ancestorKey: SpanKey, descendant: Descendant): void {
@@ -140,11 +138,12 @@ export class CallPairing {
   /** Counts the calls whose callee span did not arrive in time. */
   flush(): void {
     const cutoffMs = this.#options.clock.nowMs() - pairingTimeoutMs;
-    const firstUnexpiredIndex = this.#pendingCalls.findIndex(({ seenAtMs }) => seenAtMs > cutoffMs);
-    const expiredCount = firstUnexpiredIndex < 0 ? this.#pendingCalls.length : firstUnexpiredIndex;
-    const excessCount = this.#pendingCalls.length - maxTrackedSpans;
-    for (const call of this.#pendingCalls.splice(0, Math.max(expiredCount, excessCount)))
-      if (call.state === 'open') this.#reportUnanswered(call);
+    for (const calls of Object.values(this.#pendingCalls)) {
+      const firstUnexpiredIndex = calls.findIndex(({ seenAtMs }) => seenAtMs > cutoffMs);
+      const expiredCount = firstUnexpiredIndex < 0 ? calls.length : firstUnexpiredIndex;
+      for (const call of calls.splice(0, Math.max(expiredCount, calls.length - maxTrackedSpans)))
+        if (call.state === 'open') this.#reportUnanswered(call);
+    }
   }
 
   #reportUnanswered(call: TrackedSpan): void {

@@ -4,6 +4,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { ServerMetrics } from '../../../src/api/metrics/server-metrics.ts';
 import { ServiceGraph, type ServiceGraphOptions } from '../../../src/api/metrics/service-graph.ts';
 import { limits } from '../../../src/common/limits.ts';
+import { minuteMs } from '../../../src/common/units.ts';
 import { walkExportSync } from '../../../src/otlp/walk.ts';
 import { realClock as clock } from '../../../src/platform/real/clock.ts';
 import { realCodec as codec } from '../../../src/platform/real/codec.ts';
@@ -214,8 +215,11 @@ async function countSpans(spans: readonly object[], options: Partial<ServiceGrap
 
 test('keeps counting existing operations and edges after the series limit is reached', async () => {
   const names = ['first', ...Array.from({ length: limits.serviceGraphSeriesMax }, (_, index) => `db${index}`), 'first'];
+  // A call is counted without an answer only once it has waited for one.
+  let nowMs = 0;
   const lines = await countSpans(
     names.map((name) => ({ name, kind: 3, attributes: [{ key: 'db.system', value: { stringValue: name } }] })),
+    { clock: { ...clock, nowMs: () => (nowMs += minuteMs) } },
   );
   const getCounts = (label: string): number[] =>
     lines.filter((line) => line.includes(label)).map((line) => Number(line.split(' ').at(-1)));
