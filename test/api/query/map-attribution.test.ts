@@ -249,16 +249,19 @@ test("one tenant's spans neither answer the calls of another, nor explain its ad
 const listNumbers = (length: number): number[] => Array.from({ length }, (_, index) => index);
 
 test.each([
-  [limits.mapPeersPerServiceMax, 'host0', 1],
-  [limits.mapPeersPerServiceMax + 1, 'hosts of web', limits.mapPeersPerServiceMax],
-])('of %i hosts, the first is the node %s, and the other peers keep their edges', async (hostCount, to, calls) => {
+  [limits.mapPeersPerServiceMax, 'host0', 1, 'browser'],
+  [limits.mapPeersPerServiceMax + 1, 'hosts of crawler', limits.mapPeersPerServiceMax, 'crawler'],
+])('of %i hosts, the first is the node %s, and the others keep their edges', async (hostCount, to, calls, from) => {
+  // The limit also applies to each edge table, which covers the spans of other tests. These services are in no other.
   const hosts = listNumbers(hostCount - 1).map((index) => at(`host${index}`));
-  const unanswered = [...hosts, at('10.0.0.1'), { ...postgres, ...at('db') }].map((values) => client('web', values));
+  const unanswered = [...hosts, at('10.0.0.1'), { ...postgres, ...at('db') }].map((values) => client(from, values));
   const startMs = reserveSecond();
-  await send([...unanswered, client('web', at('c'), server('cart'))], startMs);
+  await send([...unanswered, client(from, at('c'), server('cart'))], startMs);
   const map = await getJson<ServiceMap>(`${node.url}/api/v1/map`, toRange(startMs, startMs + 1_000));
   expect(formatEdges(map)).toEqual(
-    expect.arrayContaining(['web > 10.0.0.1: 1/0', 'web > cart: 1/0', 'web > db: 1/0', `web > ${to}: ${calls}/0`]),
+    expect.arrayContaining(
+      ['10.0.0.1: 1/0', 'cart: 1/0', 'db: 1/0', `${to}: ${calls}/0`].map((edge) => `${from} > ${edge}`),
+    ),
   );
 });
 

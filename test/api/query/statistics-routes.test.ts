@@ -49,7 +49,14 @@ beforeAll(async () => {
     const exports = [
       encodeExport('front/end', trace, [
         { id: 1, name: 'GET /', kind: spanKindCodes.server, durationNs: 1_000_000n },
-        { id: 2, parent: 1, name: 'pay', kind: spanKindCodes.client, durationNs: 900_000n },
+        {
+          id: 2,
+          parent: 1,
+          name: 'pay',
+          kind: spanKindCodes.client,
+          durationNs: 900_000n,
+          extraFields: isFailed ? [errorStatus] : [],
+        },
       ]),
       encodeExport('payment', trace, [
         {
@@ -259,7 +266,7 @@ test.each([
 });
 
 test.each([
-  ['', 12, 1],
+  ['', 12, 2],
   ['service:payment', 6, 1],
   ['card=visa', 2, 0],
   ['last:5m root', 3, 0],
