@@ -9,7 +9,7 @@ import { startClusterPolling } from './cluster-status.ts';
 import { watchTheme } from './colors.ts';
 import { commonShortcuts, installShortcuts, traceShortcuts, viewShortcuts } from './shortcuts.ts';
 import { startColorAssignment } from './color-assignment.ts';
-import { access, getClient, startSession } from './session.ts';
+import { access, findUserId, getClient, startSession } from './session.ts';
 import { persistSettings } from './settings.ts';
 import { Shell } from './shell/shell.tsx';
 import { findUnavailableTenant, startTenantSelection } from './tenant.ts';
@@ -18,8 +18,7 @@ import { startTeamSettingsPolling } from './team-settings.ts';
 
 function startPage(): void {
   const isLocked = access.peek().kind === 'denied';
-  const client = getClient();
-  startRouter({ isLocked, entryOwner: client === null || client.isAnonymous ? null : client.id });
+  startRouter({ isLocked, entryOwner: getClient()?.isAnonymous === true ? null : findUserId() });
   startTimeZoneTracking();
   startTenantSelection();
   installShortcuts(commonShortcuts, viewShortcuts, traceShortcuts);

@@ -5,7 +5,7 @@
  */
 import { signal } from '@preact/signals';
 import { render } from 'preact';
-import { type ClientIdentity, type TenantList, tenantHeader } from '../src/common/tenants.ts';
+import { anyTenant, type ClientIdentity, type TenantList, tenantHeader } from '../src/common/tenants.ts';
 import { ApiError, getAuthToken, getJson, sendRequest, setAuthToken, setErrorListener } from './api.ts';
 import { proxyPath } from './proxy-path.ts';
 import { formatReturnUrl } from './router.ts';
@@ -75,9 +75,21 @@ export async function startSession(): Promise<boolean> {
   return true;
 }
 
+/**
+ * Identifies the user, or returns null if the node cannot. The users of an authenticating proxy all have its identity,
+ * or none, and differ only in the tenants that it selects although the request for the list names none.
+ */
+export function findUserId(): string | null {
+  if (access.value.kind !== 'granted') return null;
+  const { client, tenants, canSelectAny, selected } = access.value.tenantList;
+  const isSelectedByProxy =
+    selected.length > 0 && !selected.includes(anyTenant) && (canSelectAny || selected.length < tenants.length);
+  return isSelectedByProxy ? `${client?.id ?? ''}/${selected.join('|')}` : (client?.id ?? null);
+}
+
 function findStorageOwner(): StorageOwner {
-  const client = getClient();
-  if (client !== null) return { clientId: client.id };
+  const clientId = findUserId();
+  if (clientId !== null) return { clientId };
   return access.value.kind === 'granted' && !hasCredentials() ? 'everyone' : 'nobody';
 }
 

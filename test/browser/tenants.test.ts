@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Page } from 'playwright-core';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { tenantHeader } from '../../src/common/tenants.ts';
 import { TestNode } from '../api/test-node.ts';
 import { dumpPageState, findAccessibilityViolations, openSiblingTab, TestBrowser } from '../support/browser.ts';
@@ -252,5 +252,41 @@ test('signs out of all tabs, including one that shows another page', async () =>
     await tab.getByText('This cluster requires a token').waitFor();
     expect(await dumpPageState(tab)).not.toMatch(/prod|\bsingle\b|qrt_/);
   }
+  await page.close();
+});
+
+test.each([
+  ['--tenant-header', { trustsTenantHeader: true }, {}],
+  ['a token for all tenants', { auth: authPath }, asClient('ops')],
+])('separates the readers of an authenticating proxy with %s', async (_, settings, proxyHeaders) => {
+  const proxied = await TestNode.start(settings);
+  onTestFinished(() => proxied.stop());
+  const startNs = toNs(Date.now() - 60_000);
+  for (const tenant of ['prod', 'staging']) {
+    const span = { trace: 'order', id: `order in ${tenant}`, values: { 'customer.id': `${tenant}-ada` }, startNs };
+    await sendSpans(proxied.url, [{ ...span, endNs: startNs + 5_000_000n }], asClient('collector', tenant));
+  }
+  const page = await browser.open(`${proxied.url}/ui/docs/`);
+  const visitAs = async (tenant: string): Promise<void> => {
+    await page.route('**/api/**', (route) =>
+      route.continue({ headers: { ...route.request().headers(), ...proxyHeaders, [tenantHeader]: tenant } }),
+    );
+    await page.goto(`${proxied.url}/ui/`);
+    await getTraceRow(page, tenant).waitFor();
+  };
+  const searchBox = page.getByRole('combobox').first();
+  await visitAs('prod');
+  await searchBox.fill('customer.id=prod-ada');
+  await page.keyboard.press('Enter');
+  await expect.poll(() => page.evaluate('Object.values(localStorage).join()')).toContain('prod-ada');
+  await page.reload();
+  await getTraceRow(page, 'prod').waitFor();
+  expect(page.url()).toContain('prod-ada');
+
+  await visitAs('staging');
+  expect(await dumpPageState(page)).not.toContain('prod-ada');
+  await page.goBack();
+  await getTraceRow(page, 'staging').waitFor();
+  expect(page.url()).not.toContain('prod-ada');
   await page.close();
 });
