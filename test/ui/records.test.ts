@@ -5,9 +5,11 @@ import type { Deletion } from '../../src/common/api-types.ts';
 import { findProofShortfall } from '../../src/common/proof-coverage.ts';
 import { tenantHeader } from '../../src/common/tenants.ts';
 import { versionHeader } from '../../src/common/version.ts';
+import { parseQuery } from '../../src/query/language/parse-query.ts';
 import { access } from '../../ui/session.ts';
 import { useAdminAccess } from '../../ui/views/records/admin-access.ts';
 import { DeletionList } from '../../ui/views/records/deletion-list.tsx';
+import { excludeTraces } from '../../ui/views/records/deletion-preview.tsx';
 import { deletePreviewedTraces, fetchDeletions, previewDeletion } from '../../ui/views/records/deletion-requests.ts';
 import { fetchHolds } from '../../ui/views/records/hold-requests.ts';
 import { createPage } from './render.ts';
@@ -53,6 +55,20 @@ test.each<[string, Partial<Deletion>]>([
 test('does not report an incomplete list as empty', async () => {
   expect(await showDeletions([], 'cell us is down')).not.toContain('No deletions');
   expect(await showDeletions([])).toContain('No deletions');
+});
+
+test.each([
+  ['user.id=1', 'user.id=1 HELD'],
+  ['user.id=1 or user.id=2', '(user.id=1 or user.id=2) HELD'],
+  ['user.id=1 or user.id=2 last:7d', '(user.id=1 or user.id=2) HELD last:7d'],
+  ['note="a last:7d"', 'note="a last:7d" HELD'],
+  ['user.id=1 trace>2s', '{user.id=1} trace>2s {HELD}'],
+  ['{user.id=1} !{service:a}', '{user.id=1} !{service:a} {HELD}'],
+  ['{user.id=1} or {user.id=2} last:7d', '({user.id=1} or {user.id=2}) {HELD} last:7d'],
+])('excludes held traces from %s', (where, expected) => {
+  const ids = ['ab'.repeat(16), 'cd'.repeat(16)];
+  const exclusions = `-trace:${ids[0]} -trace:${ids[1]}`;
+  expect(parseQuery(excludeTraces(where, ids))).toEqual(parseQuery(expected.replace('HELD', exclusions)));
 });
 
 type SentRequest = RequestInit & { readonly headers: Record<string, string> };

@@ -10,6 +10,8 @@ import { ApiError } from '../../api.ts';
 import { formatCount, pluralize } from '../../format.ts';
 import { ErrorMessage } from '../../shared/error-message.tsx';
 import { useRequest } from '../../shared/use-request.ts';
+import { parseLastCondition, setLastCondition } from '../traces/search-period.ts';
+import { addBraces } from '../usage/query-groups.ts';
 import { type DeletionCriteria, previewDeletion, type PreviewedTraces } from './deletion-requests.ts';
 import { DeletionConfirmation, formatTenantPhrase, GapList } from './forms.tsx';
 import type { Hold } from './hold-requests.ts';
@@ -76,9 +78,7 @@ function Matches(props: DeletionPreviewProps & { readonly traces: PreviewedTrace
           </p>
           <TraceLinks traceIds={heldIds} />
           <div>
-            <button onClick={() => onRewrite(`(${criteria.where}) ${heldIds.map((id) => `-trace:${id}`).join(' ')}`)}>
-              Exclude held traces
-            </button>
+            <button onClick={() => onRewrite(excludeTraces(criteria.where, heldIds))}>Exclude held traces</button>
           </div>
         </div>
       ) : hasMatches ? (
@@ -95,6 +95,15 @@ function Matches(props: DeletionPreviewProps & { readonly traces: PreviewedTrace
       ) : null}
     </>
   );
+}
+
+/** `last:` must stay outside parentheses, and beside conditions on the whole trace, `-trace:` needs its own braces. */
+export function excludeTraces(where: string, traceIds: readonly string[]): string {
+  const terms = setLastCondition(where, null);
+  const groups = addBraces(terms);
+  const exclusions = traceIds.map((id) => `-trace:${id}`).join(' ');
+  const query = groups === `{${terms}}` ? `(${terms}) ${exclusions}` : `${groups} {${exclusions}}`;
+  return setLastCondition(query, parseLastCondition(where));
 }
 
 /** The links open a new tab, because leaving the page discards the preview. */
