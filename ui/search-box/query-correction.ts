@@ -22,10 +22,15 @@ const validConditionPattern =
   /^[-!]?(?:(?:error|root|or|OR)$|(?:service|operation|name|kind|status|last|trace|version|to|text|tool|model|agent|conversation):|[^:]*[=<>])/;
 
 /** Whether a rejected query has no conditions at all. One colon suggests a misspelled field, but more suggest a URN or URL. */
-export const isPlainText = (query: string): boolean =>
-  !/[(){}]/.test(query) &&
-  (query.match(wordPattern) ?? []).every((word) => !validConditionPattern.test(word)) &&
-  (!query.includes(':') || /^"[^"]*"$|^\S*:(?:\/\/|\S*:)\S*$/.test(query));
+export function isPlainText(query: string): boolean {
+  // Text can contain parentheses, as a phone number does.
+  const words = query.replaceAll(/[()]/g, ' ').match(wordPattern);
+  return (
+    !/[{}]/.test(query) &&
+    words?.every((word) => !validConditionPattern.test(word)) === true &&
+    (!query.includes(':') || /^"[^"]*"$|^\S*:(?:\/\/|\S*:)\S*$/.test(query))
+  );
+}
 
 /** Returns the query for plain text: the service or operation with exactly this name, or else any attribute's value. */
 export async function resolvePlainText(
