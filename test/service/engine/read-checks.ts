@@ -118,8 +118,12 @@ function pickCondition(trial: Trial, depth = 2): SpanCondition {
       return { kind: 'not', operands: pickOperand() };
     case 15:
     case 16:
-    case 17:
-      return { kind: random.pick(['and', 'or']), operands: [pickOperand(), pickOperand()] };
+    case 17: {
+      const both = { kind: random.pick(['and', 'or'] as const), operands: [pickOperand(), pickOperand()] } as const;
+      // Like a search, a join tests the writer of a span's first copy, and the oracle does not know which that is.
+      const isJoin = listConditions(both).some(({ kind }) => kind === 'relative');
+      return isJoin && readsWriter(both) ? both.operands[0] : both;
+    }
     default:
       return generateSpanCondition(random, random.pick(examples), random.below(2));
   }
