@@ -1,5 +1,5 @@
 /** End-to-end tests of the views for AI agent conversations, and of span links. */
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { ConversationGenerator } from '../support/agents/conversation-generator.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
@@ -21,6 +21,7 @@ const exportJson = async (body: unknown): Promise<void> => {
 beforeAll(async () => {
   [node, browser] = await Promise.all([TestNode.start(), TestBrowser.start()]);
 });
+afterEach(() => browser.closePages());
 afterAll(() => tearDown(browser, node));
 
 test("navigates from an agent's trace to its conversation, and on to all its turns", async () => {
@@ -67,7 +68,8 @@ test("navigates from an agent's trace to its conversation, and on to all its tur
 });
 
 test('follows a span link from the producer to the consumer, and back', async () => {
-  const toUnixNano = (ms: number): string => `${Date.now() - 60_000 + ms}000000`;
+  const startMs = Date.now() - 60_000;
+  const toUnixNano = (ms: number): string => `${startMs + ms}000000`;
   const [producer, consumer] = [
     { traceId: 'a1'.repeat(16), spanId: 'a1'.repeat(8) },
     { traceId: 'b2'.repeat(16), spanId: 'b2'.repeat(8) },

@@ -1,5 +1,5 @@
 /** End-to-end test of the trace comparison view. */
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { type SampleCall, type SampleSpans, createSampleShop } from '../../src/cli/dev/sample/sample-traces.ts';
@@ -29,6 +29,7 @@ beforeAll(async () => {
   for (const [index, root] of orders.entries()) shop.encodeTrace(root, Date.now() - 1_000 * index, spans);
   await exportSpans(node.url, spans);
 });
+afterEach(() => browser.closePages());
 afterAll(() => tearDown(browser, node));
 
 test.each(['light', 'dark'] as const)(

@@ -1,6 +1,6 @@
 /** The counts on the service map, and the traces that they open, compared with known calls. */
 import type { Locator, Page } from 'playwright-core';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { spanKind } from '../../src/otlp/constants.ts';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
@@ -44,6 +44,7 @@ beforeAll(async () => {
     orders.flatMap((order) => createOrder(order, firstMs)),
   );
 });
+afterEach(() => browser.closePages());
 afterAll(() => tearDown(browser, node));
 
 async function expectTraces(page: Page, link: Locator, expectedOrders: readonly number[]): Promise<void> {

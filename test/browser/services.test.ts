@@ -3,7 +3,7 @@
  * tests press.
  */
 import type { Locator, Page } from 'playwright-core';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { type SampleCall, type SampleSpans, createSampleShop } from '../../src/cli/dev/sample/sample-traces.ts';
@@ -58,6 +58,7 @@ beforeAll(async () => {
     ...Array.from({ length: 20 }, (_, index) => createOrder(index % 4 === 0 ? 'no money' : undefined)),
   );
 });
+afterEach(() => browser.closePages());
 afterAll(async () => {
   await browser.close();
   await Promise.all(nodes.map((node) => node.stop()));
@@ -105,9 +106,13 @@ test("navigates from a service's operation and time range to its traces, and to 
 
 test("shows a service's callers after retrying a request that failed with 503", async () => {
   const page = await browser.open('about:blank');
+  // The route that is added last goes first. The retry is held, so that the test cannot miss the loading state.
+  const retryGate = Promise.withResolvers<undefined>();
+  await page.route('**/api/v1/map?*', (route) => retryGate.promise.then(() => route.continue()));
   await page.route('**/api/v1/map?*', (route) => route.fulfill({ status: 503, json: {} }), { times: 1 });
   await page.goto(`${populatedNode.url}/ui/services/bank`);
   await page.getByRole('definition').getByText('Loading…').first().waitFor();
+  retryGate.resolve(undefined);
   await page.getByRole('definition').getByRole('link', { name: 'web' }).waitFor();
 });
 
@@ -164,6 +169,7 @@ test('links every error rate to the failed traces', async () => {
     const page = await browser.open(populatedNode.url + path);
     await page.getByRole('link', { name }).first().click();
     await page.getByRole('listitem').filter({ hasText: 'web POST /order' }).first().waitFor();
+    await page.getByText('End of results.').waitFor();
     // 5 of the 20 orders failed.
     expect(
       await page

@@ -1,6 +1,6 @@
 /** Tests the statistics on the home page, the chart, the map and the service page, using spans that arrive late. */
 import type { Page } from 'playwright-core';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import type { DetectedChange, ChangesResponse } from '../../src/common/api-types.ts';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
@@ -60,6 +60,7 @@ beforeAll(async () => {
   });
   expect(exported.status).toBe(200);
 });
+afterEach(() => browser.closePages());
 afterAll(() => tearDown(browser, node));
 
 const getTraceRows = (page: Page) => page.getByRole('list', { name: /^Traces/ }).getByRole('listitem');
@@ -99,15 +100,11 @@ test('shows a loading message and then the detected changes, each linked to its 
   };
   // `looked` is the analyzed time range, `isReading` means that the scan is in progress, and `share` is the sample
   // rate.
-  const responses: ChangesResponse[] = [
-    { changes: [], looked: null, isReading: true, share: 1 },
-    { changes: [change], looked: { fromMs, toMs: Date.now() }, isReading: false, share: 0.5, unconfirmed: 1 },
-  ];
-  await page.route('**/api/v1/changes', (route) =>
-    route.fulfill({ json: responses.length > 1 ? responses.shift() : responses[0] }),
-  );
+  let response: ChangesResponse = { changes: [], looked: null, isReading: true, share: 1 };
+  await page.route('**/api/v1/changes', (route) => route.fulfill({ json: response }));
   await page.goto(`${node.url}/ui/`);
   await page.getByText('Checking the last three hours').waitFor();
+  response = { changes: [change], looked: { fromMs, toMs: Date.now() }, isReading: false, share: 0.5, unconfirmed: 1 };
   const line = page.getByRole('link', { name: 'web: error rate of POST calls to push.example rose from 0% to 25%' });
   await line.waitFor();
   await page.getByText(/1 possible change is not shown.* 50% of spans/).waitFor();

@@ -1,15 +1,19 @@
 /** Tests the live tail against a real cluster. */
 import type { Page } from 'playwright-core';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { sendSpans, toNs } from '../support/json-spans.ts';
+
+// A busy machine can miss the request deadlines of production.
+vi.stubEnv('EXTEND_DEADLINES', '1');
 
 let cluster: TestCluster;
 let browser: TestBrowser;
 beforeAll(async () => {
   [cluster, browser] = await Promise.all([TestCluster.start(), TestBrowser.start()]);
 });
+afterEach(() => browser.closePages());
 afterAll(async () => {
   await browser.close();
   await cluster.stop();
@@ -63,7 +67,6 @@ test('streams new traces, and buffers them while paused', async () => {
   expect(await readNames(page)).toEqual(['first']);
   await page.keyboard.press('r');
   await getRows(page).filter({ hasText: 'second' }).waitFor();
-  await page.close();
 });
 
 test('keeps its rows and position after Back, and catches up', async () => {
@@ -86,7 +89,6 @@ test('keeps its rows and position after Back, and catches up', async () => {
   await waitForCount(page, 50);
   expect(await readNames(page)).toEqual([...earlier, ...meanwhile].toSorted());
   expect(await readScrollTop(page)).toBe(0);
-  await page.close();
 });
 
 test('the rows and the missed count add up to the traces sent, across a restart', async () => {
@@ -110,7 +112,6 @@ test('the rows and the missed count add up to the traces sent, across a restart'
   expect((await getRows(page).count()) + Number.parseInt(note, 10)).toBe(258);
   await page.getByText('The stream resumed where it stopped.').waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
-  await page.close();
 });
 
 test('fails over to another node without losing or repeating a trace', async () => {
@@ -118,6 +119,7 @@ test('fails over to another node without losing or repeating a trace', async () 
   await exportTraces('failover', createNames('seen', 3));
   await waitForCount(page, 3);
   await cluster.node('n1').kill('SIGKILL');
+  onTestFinished(() => cluster.node('n1').start());
   await page.getByText('n1 is not responding').waitFor();
   const missed = createNames('missed', 25);
   await exportTraces('failover', missed);

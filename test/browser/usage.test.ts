@@ -1,5 +1,5 @@
 /** End-to-end tests of the AI agents view: conversations, model and tool usage, and their traces. */
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { sdkFormatNames } from '../support/agents/sdk-formats.ts';
 import { ConversationGenerator } from '../support/agents/conversation-generator.ts';
@@ -13,15 +13,6 @@ let browser: TestBrowser;
 
 beforeAll(async () => {
   [node, browser] = await Promise.all([TestNode.start(), TestBrowser.start()]);
-});
-afterAll(() => tearDown(browser, node));
-
-test('navigates from the navigation bar to a conversation, a failing tool, and its traces', async () => {
-  const emptyPage = await browser.open(`${node.url}/ui/services`);
-  await emptyPage.waitForLoadState('networkidle');
-  const navLink = { name: 'AI agents' };
-  expect(await emptyPage.getByRole('link', navLink).count()).toBe(0);
-
   const random = new SeededRandom(5);
   for (const sdkFormat of sdkFormatNames)
     for (const { body } of new ConversationGenerator(sdkFormat, random, {
@@ -31,6 +22,22 @@ test('navigates from the navigation bar to a conversation, a failing tool, and i
       const exported = await fetch(`${node.url}/v1/traces`, { method: 'POST', headers, body: JSON.stringify(body) });
       expect(exported.status).toBe(200);
     }
+});
+afterEach(() => browser.closePages());
+afterAll(() => tearDown(browser, node));
+
+const navLink = { name: 'AI agents' };
+
+test('the navigation bar has no link to agents if there are none', async ({ onTestFinished }) => {
+  const emptyNode = await TestNode.start();
+  onTestFinished(() => emptyNode.stop());
+  const page = await browser.open(`${emptyNode.url}/ui/services`);
+  await page.waitForLoadState('networkidle');
+  await page.getByRole('heading', { name: 'No services' }).waitFor();
+  expect(await page.getByRole('link', navLink).count()).toBe(0);
+});
+
+test('navigates from the navigation bar to a conversation, a failing tool, and its traces', async () => {
   const page = await browser.open(`${node.url}/ui/`);
   await page.getByRole('link', navLink).click();
   await page.getByText('10 conversations in the last hour, all with failures.').waitFor();
@@ -47,8 +54,10 @@ test('navigates from the navigation bar to a conversation, a failing tool, and i
 
   await page.getByRole('link', navLink).click();
   await page.getByRole('button', { name: 'Models' }).click();
-  const headline = page.locator('.page-header').getByText(/model calls/);
-  expect(await headline.textContent()).toMatch(/^\d+ model calls in the last hour used .* tokens.*\. 10 failed\.$/);
+  await page
+    .locator('.page-header')
+    .getByText(/^\d+ model calls in the last hour used .* tokens.*\. 10 failed\.$/)
+    .waitFor();
   await page.getByText('No price is known for opal-4').waitFor();
   await page.getByRole('button', { name: 'Tools' }).click();
   const payRow = page.getByRole('row', { name: /^pay_credit 20 ✕ 50%/ });
@@ -69,7 +78,6 @@ test('finds the conversations that contain a word', async () => {
   await page.keyboard.type('Lübeck');
   await page.keyboard.press('Enter');
   await page.getByText('10 matching conversations').waitFor();
-  await page.close();
 });
 
 test("keeps a conversation's row the same for any search, filter or order, and highlights the matching text", async () => {
@@ -77,7 +85,9 @@ test("keeps a conversation's row the same for any search, filter or order, and h
   const rows = page.locator('tbody').getByRole('row');
   const readFacts = async (): Promise<string[]> => {
     await page.getByText('in the last hour, all with failures.').waitFor();
-    return (await rows.locator('td, a, .error').allInnerTexts()).toSorted();
+    // The text of a time changes at midnight.
+    const times = await Promise.all((await rows.locator('time').all()).map((time) => time.getAttribute('datetime')));
+    return [...times.map(String), ...(await rows.locator('td:not(:has(time)), a, .error').allInnerTexts())].toSorted();
   };
   const facts = await readFacts();
   // The word and the failure are in different turns.
@@ -87,7 +97,6 @@ test("keeps a conversation's row the same for any search, filter or order, and h
   }
   await rows.filter({ hasText: 'User: Then I want my money back.' }).locator('mark').nth(9).waitFor();
   expect(await findAccessibilityViolations(page)).toEqual([]);
-  await page.close();
 });
 
 test.each([360, 845, 1_440])('does not overflow horizontally at %i px', async (width) => {
@@ -97,7 +106,6 @@ test.each([360, 845, 1_440])('does not overflow horizontally at %i px', async (w
     .first()
     .waitFor();
   expect(await page.evaluate('document.documentElement.scrollWidth - innerWidth')).toBeLessThanOrEqual(0);
-  await page.close();
 });
 
 test('a long conversation that began before the time range has the same totals in the list and on its page', async () => {
@@ -134,5 +142,4 @@ test('a long conversation that began before the time range has the same totals i
   await page.getByRole('heading', { name: /^The first 50 turns/ }).waitFor();
   await page.getByRole('button', { name: 'Load later traces' }).click();
   await page.getByText('Usage: 600 input tokens and 300 output tokens. Estimated cost: $15.00.').waitFor();
-  await page.close();
 });

@@ -40,6 +40,11 @@ export class TestBrowser {
     return page;
   }
 
+  /** An open page keeps polling its node, which slows down later tests. */
+  async closePages(): Promise<void> {
+    await Promise.all(this.#browser.contexts().map((context) => context.close()));
+  }
+
   async close(): Promise<void> {
     await this.#browser.close();
   }
