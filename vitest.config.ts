@@ -94,6 +94,9 @@ export default defineConfig({
         test: {
           name: 'browser',
           include: ['test/browser/**/*.test.ts'],
+          experimental: nativeImports,
+          env: compileCache,
+          setupFiles: ['test/support/extended-search-budgets.ts'],
           ...timeouts,
           // As long as Playwright waits (test/support/browser.ts).
           expect: { poll: { timeout: 30_000 } },
