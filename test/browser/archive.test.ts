@@ -1,6 +1,6 @@
 /** Tests how the web UI offers the archive, and marks the time that the log lacks. */
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { restartWithArchiveOnly, startArchivedNode, writeFakeDuckDb } from '../support/archived-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
@@ -19,6 +19,7 @@ beforeAll(async () => {
   ({ node, traceIds } = await startArchivedNode({ location: join(directory, 'archive'), duckdb }));
   writeFakeDuckDb(duckdb, traceIds);
 }, 120_000);
+afterEach(() => browser.closePages());
 afterAll(() => tearDown(browser, node));
 
 test.each([1_280, 360])(
@@ -38,7 +39,6 @@ test.each([1_280, 360])(
     await row.click();
     await page.getByRole('treeitem').nth(1).waitFor();
     expect(page.url()).toContain(`/ui/trace/${traceIds[0]}`);
-    await page.close();
   },
 );
 
@@ -53,7 +53,6 @@ test('a story without a start offers the archive', async () => {
   const page = await browser.open(`${node.url}/ui/story?q=service:small`);
   await page.getByRole('button', { name: 'Search the archive' }).click();
   await page.locator('.turns > li').waitFor();
-  await page.close();
 });
 
 test('the overview pages hatch the time that the log lacks', async () => {
@@ -72,7 +71,6 @@ test('the overview pages hatch the time that the log lacks', async () => {
   await expect.poll(getHatchedPercent).toBeGreaterThan(50);
   await page.goto(`${shop.url}/ui/?q=service:shop`);
   await page.getByText(/was not fully searched, because spans have expired from the log/).waitFor();
-  await page.close();
 });
 
 test('a report that the archive cannot answer offers to skip it', async () => {
@@ -80,5 +78,4 @@ test('a report that the archive cannot answer offers to skip it', async () => {
   const page = await browser.open(`${node.url}/ui/explore?by=root.service&${range}`);
   await page.getByRole('button', { name: 'Skip the archive' }).click();
   await page.getByText('only in the archive, which was not read').waitFor();
-  await page.close();
 });

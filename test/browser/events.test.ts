@@ -1,5 +1,5 @@
 /** Tests how a trace shows its events and log records. */
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { deriveSpanId, deriveTraceId, sendSpans, toNs } from '../support/json-spans.ts';
@@ -46,6 +46,7 @@ beforeAll(async () => {
   const body = JSON.stringify({ resourceLogs: [{ scopeLogs: [{ logRecords }] }] });
   await fetch(`${node.url}/v1/logs`, { method: 'POST', headers: { 'content-type': 'application/json' }, body });
 });
+afterEach(() => browser.closePages());
 afterAll(() => tearDown(browser, node));
 
 test.each([
@@ -69,7 +70,6 @@ test.each([
   await details.getByRole('heading', { name: 'Charge' }).waitFor();
   expect(await list.getByRole('listitem').count()).toBe(2);
   expect(await findAccessibilityViolations(page)).toEqual([]);
-  await page.close();
 });
 
 test('pages through a long list of events', async () => {
@@ -77,5 +77,4 @@ test('pages through a long list of events', async () => {
   await page.getByRole('button', { name: 'Later', exact: true }).click();
   await page.getByText('chunk-249').waitFor();
   expect(await page.getByText('chunk-199').count()).toBe(0);
-  await page.close();
 });

@@ -1,7 +1,7 @@
 /** Tests Explore on data in which one tenant is slower than the others. */
 import { readFile } from 'node:fs/promises';
 import type { Page } from 'playwright-core';
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
 import type { AggregateResponse } from '../../src/common/aggregate-response.ts';
 import { minuteMs } from '../../src/common/units.ts';
 import { readSheet } from '../api/report/report-client.ts';
@@ -54,6 +54,7 @@ beforeAll(async () => {
   }
   await exportSpans(node.url, spans);
 });
+afterEach(() => browser.closePages());
 afterAll(() => tearDown(browser, node));
 
 test('navigates from a span attribute to the slowest tenant, and from a group to its traces', async () => {
@@ -109,7 +110,6 @@ test('builds a query from suggestions, compares it, restores it from the URL and
   expect(await readSheet(await download(page, 'Download', 'Totals for Excel'))).toContainEqual(['elm', 12_000]);
   await page.getByRole('combobox', { name: 'Measure' }).click();
   expect(await findAccessibilityViolations(page)).toEqual([]);
-  await page.close();
 });
 
 test('zooms in on a drag, and opens the traces of a point or a heatmap cell', async () => {
@@ -133,7 +133,6 @@ test('zooms in on a drag, and opens the traces of a point or a heatmap cell', as
     expect(getParameters(page)).toMatchObject({ from: toNs(5), to: toNs(6) });
   }
   expect(getParameters(page)['q']).toContain('loan.cents<=');
-  await page.close();
 });
 
 test('charts an unfinished result, and cancels and repeats its query', async () => {
@@ -163,7 +162,6 @@ test('charts an unfinished result, and cancels and repeats its query', async () 
   await page.getByRole('button', { name: 'Run again' }).click();
   await page.getByText('without sampling').waitFor();
   expect(await page.getByText('unfinished').count()).toBe(0);
-  await page.close();
 });
 
 test('offers an estimate if the exact query needs too much memory', async () => {
@@ -174,7 +172,6 @@ test('offers an estimate if the exact query needs too much memory', async () => 
   await page.getByRole('button', { name: 'Show an estimate' }).click();
   await page.getByRole('button', { name: 'Count exactly' }).click();
   expect(await page.getByRole('alert').textContent()).toContain('Too many distinct values');
-  await page.close();
 });
 
 test('claims that no spans match only after a complete search', async () => {
@@ -191,7 +188,6 @@ test('claims that no spans match only after a complete search', async () => {
   await page.getByText('The query timed out.').waitFor();
   await page.getByText('Not fully searched').waitFor();
   expect(await page.getByText('No spans match').count()).toBe(0);
-  await page.close();
 });
 
 test('saves a chart, downloads its series, and keeps its time range on other pages', async () => {
@@ -213,7 +209,6 @@ test('saves a chart, downloads its series, and keeps its time range on other pag
   await page.getByText('Saved', { exact: true }).click();
   await page.getByRole('button', { name: 'Offers', exact: true }).click();
   expect(getParameters(page)).toEqual({ from, to, step: '1m', by: 'tenant.id', limit: '1' });
-  await page.close();
 });
 
 test('a link shows the days of its time zone, compared with the previous month, in a browser in any zone', async () => {
@@ -244,7 +239,6 @@ test('a link shows the days of its time zone, compared with the previous month, 
   expect(await page.getByRole('listitem').getByRole('link').first().getAttribute('href')).toContain(
     'timeZone=Asia/Kathmandu',
   );
-  await page.close();
 });
 
 test('keeps Today across pages, accepts any duration, and discards a rejected entry', async () => {
@@ -266,7 +260,6 @@ test('keeps Today across pages, accepts any duration, and discards a rejected en
   await page.getByRole('heading', { name: /^121 traces/ }).waitFor();
   await page.getByRole('link', { name: 'Map', exact: true }).click();
   await page.locator('summary', { hasText: 'Today' }).waitFor();
-  await page.close();
 });
 
 test('a sheet keeps strings as text, except in a column that is marked as an amount', async () => {
@@ -279,5 +272,4 @@ test('a sheet keeps strings as text, except in a column that is marked as an amo
   expect(await findAccessibilityViolations(page)).toEqual([]);
   await page.keyboard.press('Escape');
   expect(await downloadCells()).toEqual([19.9, '1.10']);
-  await page.close();
 });

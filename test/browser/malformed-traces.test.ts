@@ -1,7 +1,7 @@
 /** Malformed and extreme traces must open, and their rows must be navigable by keyboard. */
 import { rm } from 'node:fs/promises';
 import { pathToFileURL } from 'node:url';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { sendLogs } from '../support/json-logs.ts';
@@ -13,6 +13,7 @@ let browser: TestBrowser;
 beforeAll(async () => {
   [node, browser] = await Promise.all([TestNode.start(), TestBrowser.start()]);
 });
+afterEach(() => browser.closePages());
 afterAll(() => tearDown(browser, node));
 
 /** `from` and `to` are milliseconds since the start of the trace. */
@@ -114,7 +115,7 @@ test.each(cases)('opens a trace with %s', async (_label, spans, rows) => {
   for (const key of ['j', 'j', 'c', 'g', 'e', 't', 'f', 'k']) await page.keyboard.press(key);
   expect(await page.getByRole('heading', { level: 1 }).innerText()).not.toBe('');
   await page.goto(`${node.url}/ui/`);
-  await page.getByRole('link').filter({ hasText: /span/ }).first().waitFor();
+  await page.locator(`.found a[href*="${id}"]`).waitFor();
 });
 
 test('shows log records with their span, or under a placeholder if the span is missing', async () => {

@@ -1,9 +1,10 @@
 /** Tests how the UI identifies traces that are slow relative to their operation. */
 import type { Page } from 'playwright-core';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type SampleCall, type SampleSpans, createSampleShop } from '../../src/cli/dev/sample/sample-traces.ts';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
+import { getFixtureStartMs } from '../support/fixture-time.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { exportSpans, tearDown } from './fixtures.ts';
 
@@ -16,17 +17,25 @@ const createCall = (name: string, selfMs: number, card: string): SampleCall => (
   calls: [{ service: 'bank', name: 'Debit', kind: 2, selfMs: 1, attributes: { card } }],
 });
 
-beforeAll(async () => {
-  [node, browser] = await Promise.all([TestNode.start(), TestBrowser.start()]);
+/** Starts a node with 140 traces. */
+async function startTillNode(): Promise<TestNode> {
+  const tillNode = await TestNode.start();
   const spans: SampleSpans = new Map();
   const roots = [
     ...Array.from({ length: 40 }, () => createCall('Report', 2_000, 'visa')),
     ...[1_500, 300, 300, 300].map((ms) => createCall('Pay', ms, 'amex')),
     ...Array.from({ length: 96 }, () => createCall('Pay', 20, 'visa')),
   ];
-  for (const [index, root] of roots.entries()) shop.encodeTrace(root, Date.now() - 10 * index, spans);
-  await exportSpans(node.url, spans);
+  const endMs = getFixtureStartMs(1);
+  for (const [index, root] of roots.entries()) shop.encodeTrace(root, endMs - 10 * index, spans);
+  await exportSpans(tillNode.url, spans);
+  return tillNode;
+}
+
+beforeAll(async () => {
+  [node, browser] = await Promise.all([startTillNode(), TestBrowser.start()]);
 });
+afterEach(() => browser.closePages());
 afterAll(() => tearDown(browser, node));
 
 test('treats a trace as slow only relative to other traces of the same operation', async () => {
@@ -89,7 +98,10 @@ const readLinks = (page: Page): Promise<string[]> =>
   page.evaluate(`Array.from(document.querySelectorAll('.found a'), ({ pathname }) => pathname)`);
 
 test('restores the rows and the position on Back, on reload, from a link and from a saved search', async () => {
-  const page = await browser.open(`${node.url}/ui/?q=service:till`);
+  // This test adds a trace, which the others must not count.
+  const ownNode = await startTillNode();
+  onTestFinished(() => ownNode.stop());
+  const page = await browser.open(`${ownNode.url}/ui/?q=service:till`);
   await loadAllRows(page);
   const links = await readLinks(page);
   const row = page.getByRole('listitem').nth(120);
@@ -109,7 +121,7 @@ test('restores the rows and the position on Back, on reload, from a link and fro
   await page.evaluate('{ const now = Date.now; Date.now = () => now() + 120_000; }');
   const spans: SampleSpans = new Map();
   shop.encodeTrace(createCall('Refund', 1, 'visa'), Date.now() + 100, spans);
-  await exportSpans(node.url, spans);
+  await exportSpans(ownNode.url, spans);
   await page.goBack();
   await expectRestored(page);
   await page.reload();
@@ -119,11 +131,11 @@ test('restores the rows and the position on Back, on reload, from a link and fro
   await page.getByRole('button', { name: 'Refresh' }).click();
   await page.getByRole('listitem').filter({ hasText: 'Refund' }).waitFor();
   const range = { from: `${Date.now() - 600_000}000000`, to: `${Date.now()}000000` };
-  await page.goto(`${node.url}/ui/?q=operation:Pay&over=134217728&order=longest&from=${range.from}&to=${range.to}`);
+  await page.goto(`${ownNode.url}/ui/?q=operation:Pay&over=134217728&order=longest&from=${range.from}&to=${range.to}`);
   await page.getByText('Saved', { exact: true }).click();
   await page.getByLabel('Name').fill('Slow pay');
   await page.keyboard.press('Enter');
-  await page.goto(`${node.url}/ui/`);
+  await page.goto(`${ownNode.url}/ui/`);
   await page.getByText('Saved', { exact: true }).click();
   await page.getByRole('button', { name: 'Slow pay', exact: true }).click();
   await page.getByRole('heading', { name: /^4 traces/ }).waitFor();

@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { readSheet } from '../api/report/report-client.ts';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
@@ -98,6 +98,7 @@ beforeAll(async () => {
   });
   expect(exported.status).toBe(200);
 });
+afterEach(() => browser.closePages());
 afterAll(async () => {
   await browser.close();
   await node.stop();
@@ -193,7 +194,7 @@ test('finds a trace by any ID, and any value within it', async () => {
     await search(id);
     await page.waitForURL((url) => url.searchParams.get('q')?.startsWith(`*=${id}`) === true);
     await page.getByRole('heading', { name: /^1 trace, none/ }).waitFor();
-    expect(await page.locator('.found .what').allInnerTexts()).toEqual(['Invoice c']);
+    await expect.poll(() => page.locator('.found .what').allInnerTexts()).toEqual(['Invoice c']);
   }
   await page.getByRole('listitem').click();
   await page.getByRole('treeitem').waitFor();

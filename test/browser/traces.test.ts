@@ -1,5 +1,5 @@
 /** End-to-end tests of the trace list and its chart. ui/shortcuts.ts lists the keys that the tests press. */
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import type { DetectedChange } from '../../src/common/api-types.ts';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
@@ -35,6 +35,7 @@ beforeAll(async () => {
   for (const [index, root] of roots.entries()) shop.encodeTrace(root, endMs - 10 * index, spans);
   await exportSpans(node.url, spans);
 });
+afterEach(() => browser.closePages());
 afterAll(() => tearDown(browser, node));
 
 test('opens the newest trace of a chart cell on click', async () => {

@@ -2,7 +2,7 @@
  * End-to-end tests of the web UI's main workflows, with a real node and a real browser. ui/shortcuts.ts lists the keys
  * that the tests press.
  */
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { type SampleCall, type SampleSpans, createSampleShop } from '../../src/cli/dev/sample/sample-traces.ts';
@@ -24,10 +24,14 @@ async function exportTraces(...roots: readonly SampleCall[]): Promise<string[]> 
 beforeAll(async () => {
   [node, browser] = await Promise.all([TestNode.start(), TestBrowser.start()]);
 });
+afterEach(() => browser.closePages());
 afterAll(() => tearDown(browser, node));
 
 test('shows setup instructions on an empty cluster, and sends a first trace from the page', async () => {
-  const [page, otherTab] = await Promise.all([browser.open(`${node.url}/`), browser.open(`${node.url}/`)]);
+  const emptyNode = await TestNode.start();
+  onTestFinished(() => emptyNode.stop());
+  const page = await browser.open(`${emptyNode.url}/`);
+  const otherTab = await browser.open(`${emptyNode.url}/`);
   await otherTab.getByText('No spans yet').waitFor();
   expect(await findAccessibilityViolations(otherTab)).toEqual([]);
   await page.getByText('No spans yet').waitFor();

@@ -1,5 +1,5 @@
 /** Tests how the span details panel displays long prompts, JSON and stack traces. */
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { TestNode } from '../api/test-node.ts';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { tearDown } from './fixtures.ts';
@@ -9,6 +9,7 @@ let browser: TestBrowser;
 beforeAll(async () => {
   [node, browser] = await Promise.all([TestNode.start(), TestBrowser.start()]);
 });
+afterEach(() => browser.closePages());
 afterAll(() => tearDown(browser, node));
 
 const xssPayload = '<script>document.title=1</script>';
