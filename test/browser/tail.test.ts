@@ -1,12 +1,9 @@
 /** Tests the live tail against a real cluster. */
 import type { Page } from 'playwright-core';
-import { afterAll, afterEach, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { findAccessibilityViolations, TestBrowser } from '../support/browser.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { sendSpans, toNs } from '../support/json-spans.ts';
-
-// A busy machine can miss the request deadlines of production.
-vi.stubEnv('EXTEND_DEADLINES', '1');
 
 let cluster: TestCluster;
 let browser: TestBrowser;
