@@ -27,7 +27,6 @@ async function exportTraces(service: string, names: readonly string[], part: 'ro
     ...{ trace: name, service, startNs, endNs: startNs + 1_000_000n },
     ...(part === 'root' ? { id: name } : { id: `child of ${name}`, parent: name }),
   }));
-  await cluster.leader(cluster.clientsExcept('n1'));
   await sendSpans(cluster.client('n2').url, spans);
 }
 
@@ -93,6 +92,7 @@ test('the rows and the missed count add up to the traces sent, across a restart'
   await exportTraces('restart', createNames('before', 5));
   await waitForCount(page, 5);
   await cluster.node('n1').stop();
+  await cluster.leader(cluster.clientsExcept('n1'));
   await page.getByText('Disconnected').waitFor();
   // More than the node lists at once.
   const burst = createNames('burst', 250);
@@ -117,6 +117,7 @@ test('fails over to another node without losing or repeating a trace', async () 
   await waitForCount(page, 3);
   await cluster.node('n1').kill('SIGKILL');
   onTestFinished(() => cluster.node('n1').start());
+  await cluster.leader(cluster.clientsExcept('n1'));
   await page.getByText('n1 is not responding').waitFor();
   const missed = createNames('missed', 25);
   await exportTraces('failover', missed);
