@@ -38,7 +38,10 @@ const traceKinds: Record<TraceCondition['kind'], true> = {
 
 /** Each of these must have been part of a read whose result was exact and not empty. */
 const requiredFeatures = [
-  ...Object.keys({ ...conditionKinds, ...otherSpanKinds }).map((kind) => `span condition ${kind}`),
+  ...Object.keys({ ...conditionKinds, ...otherSpanKinds })
+    // This oracle has no peers. map-attribution.test.ts compares those conditions with the map on random traces.
+    .filter((kind) => kind !== 'peer')
+    .map((kind) => `span condition ${kind}`),
   ...Object.keys(traceKinds).map((kind) => `trace condition ${kind}`),
   ...['search', 'histogram', 'groups', 'attribute values', 'metrics', 'amounts'],
   ...['partitions of groups', 'partitions of values'],
