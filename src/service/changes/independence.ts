@@ -38,7 +38,8 @@ export interface Neighbors {
 /** Both changes must be in the same service. */
 export function isIndependentOf(candidate: CallChange, primary: CallChange, neighbors: Neighbors): boolean {
   const hasOtherCalls = !shareCalls(candidate.operation, primary.operation);
-  const [own, other] = [candidate, primary].map(({ attribute }) => attribute?.id);
+  const own = candidate.attribute?.id;
+  const other = primary.attribute?.id;
   if (own !== undefined && own === other) return false;
   if (hasOtherCalls && (startsMidway(candidate, primary) || startsMidway(primary, candidate))) return true;
   if (candidate.kind === 'calls' || primary.kind === 'calls') return false;
@@ -155,7 +156,8 @@ export function isSumOfNarrowerChanges(total: CallChange, { changes, callees }: 
  * calls. The versions or pods of different services are unrelated, however.
  */
 export function haveDisjointCalls(first: CallChange, second: CallChange): boolean {
-  const [a, b] = [first, second].map(({ attribute }) => attribute);
+  const a = first.attribute;
+  const b = second.attribute;
   if (a == null || b == null || a.key !== b.key || a.value === b.value) return false;
   return a.source !== 'resource' || first.operation.service === second.operation.service;
 }
